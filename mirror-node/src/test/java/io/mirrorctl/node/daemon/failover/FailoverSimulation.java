@@ -384,9 +384,9 @@ public final class FailoverSimulation implements VolumeClients {
 
   @Override
   public void detach() {
-    // A real unmount waits for its writes, and therefore for a working node.
+    // A real unmount waits for its writes, and therefore for a working session.
     if (hosts.stream()
-        .anyMatch(host -> host.attachment != null && host.attachment.usesDeadNode())) {
+        .anyMatch(host -> host.attachment != null && host.attachment.usesDeadSession())) {
       run(Timeouts.NODE_REQUEST);
       awaitService();
     }

@@ -50,9 +50,9 @@ final class SimulatedAttachment {
     return server;
   }
 
-  /** Returns whether the attachment has yet to notice that its node has died. */
-  boolean usesDeadNode() {
-    return session != null && session.node().process().isKilled();
+  /** Returns whether the attachment has yet to notice the end of its node or its session. */
+  boolean usesDeadSession() {
+    return session != null && (session.node().process().isKilled() || session.isEnding());
   }
 
   private void connect() {
