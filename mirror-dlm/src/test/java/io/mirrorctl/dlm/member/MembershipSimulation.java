@@ -91,10 +91,14 @@ final class MembershipSimulation {
           ioResumed, "the survivors' I/O is held while a death is not sure: " + checks.view());
     }
     heal();
-    // The same must still hold several seconds later.
-    for (int round = 0; round < 2; round++) {
+    // The same must still hold several seconds later. The regroups of the recovery can inject more
+    // faults, which need the same time.
+    int roundsWithoutFault = 0;
+    while (roundsWithoutFault < 2) {
+      int faultsBefore = regroupFaults;
       simulation.runUntil(this::isQuiescent, RECOVERY_TIMEOUT);
       simulation.run(Duration.ofSeconds(20));
+      roundsWithoutFault = regroupFaults == faultsBefore ? roundsWithoutFault + 1 : 0;
     }
     checks.checkFinalState(nodes);
   }

@@ -54,7 +54,7 @@ class MembershipSimulationTest {
   }
 
   @ParameterizedTest
-  @ValueSource(longs = 1_020_786)
+  @ValueSource(longs = {1_020_786, 1_026_156})
   void invariantsHoldForRegressionSeeds(long seed) {
     new MembershipSimulation(seed).run();
   }
