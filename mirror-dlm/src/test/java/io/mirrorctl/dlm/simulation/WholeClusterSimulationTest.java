@@ -41,6 +41,12 @@ class WholeClusterSimulationTest {
     nothingIsLost(laterSeeds().filter(seed -> !alwaysRuns(seed)));
   }
 
+  @Tag("slow")
+  @Test
+  void theClusterRecoversFromALateWriteThatCompletesDuringAnAssembly() {
+    nothingIsLost(LongStream.of(5_916));
+  }
+
   /** Consecutive seeds select consecutive profiles, so each profile runs at least once. */
   private static LongStream laterSeeds() {
     int runs = Math.max(SimulationProfile.ALL.size(), Seeds.count(SEEDS));

@@ -421,6 +421,7 @@ final class SimulatedHost {
     private final List<CompletableFuture<?>> requests = new ArrayList<>();
     private ClusterNode node;
     private Optional<ClusterArray> array = Optional.empty();
+    private Optional<List<String>> assemblyDisks = Optional.empty();
     private long session;
     private long since;
     private int inFlight;
@@ -492,8 +493,16 @@ final class SimulatedHost {
 
     ClusterArray assemble(String name, List<String> disks, StartPermission permission)
         throws IOException {
-      lastArray.ifPresent(
-          uuid -> unprovableDisks.onAssembling(postLeaseWrites.rangesOf(uuid), disks));
+      assemblyDisks = Optional.of(disks);
+      try {
+        return assembleOnNode(name, disks, permission);
+      } finally {
+        assemblyDisks = Optional.empty();
+      }
+    }
+
+    private ClusterArray assembleOnNode(String name, List<String> disks, StartPermission permission)
+        throws IOException {
       return node.assemble(
           name,
           cluster.disks().stream()
@@ -630,6 +639,10 @@ final class SimulatedHost {
                 new AssertionError(
                     "I4: %s submits a %s to %s without a lease"
                         .formatted(SimulatedHost.this, operation, disk.name())));
+      }
+      if (assemblyDisks.isPresent() && lastArray.isPresent()) {
+        unprovableDisks.onAssembling(
+            postLeaseWrites.rangesOf(lastArray.get()), assemblyDisks.get());
       }
       OptionalInt slot = slot(operation, offset);
       if (slot.isPresent() && cluster.bitmapChecker().isInSync(disk)) {

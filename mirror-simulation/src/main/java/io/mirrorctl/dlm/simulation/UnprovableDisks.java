@@ -23,7 +23,8 @@ final class UnprovableDisks {
   }
 
   /**
-   * Called before the host assembles the array, and thereby repairs its late writes.
+   * Called before each request of the assembly in which the host repairs its late writes. A late
+   * write can complete after the assembly has begun.
    *
    * @param opened the disks of the assembly. A late write to any other disk is presumed to have
    *     reached all of them, because the name of a disk can change
