@@ -342,7 +342,10 @@ final class MultiHeadFixture implements AutoCloseable {
     luns.forEach(lun -> lun.disks().get(1).heal());
   }
 
-  /** Re-adds failed disks, and waits until all disks are members of their arrays again. */
+  /**
+   * Re-adds failed disks, and waits until both heads report all disks as in sync. A head that has
+   * just been resumed still reports the state from before its pause.
+   */
   void awaitDisks() {
     for (Lun lun : luns) {
       await("both disks of " + lun.array())
@@ -358,6 +361,11 @@ final class MultiHeadFixture implements AutoCloseable {
     if (members.stream().anyMatch(member -> member.state().equals("faulty"))) {
       var _ = heads.get(0).ask(new NodeRequest.ReAdd(lun.array(), heads.get(0).secondDisk(lun)));
     }
+    return areBothInSync(members)
+        && areBothInSync(heads.get(1).ask(new NodeRequest.Detail(lun.array())).members());
+  }
+
+  private static boolean areBothInSync(List<ArrayDetail.Member> members) {
     return members.stream().filter(member -> member.state().equals("in-sync")).count() == 2;
   }
 
