@@ -35,13 +35,17 @@ final class RawInitiator implements Closeable {
 
   /** Connects without sending anything. */
   static RawInitiator connect(Endpoint address) throws IOException {
-    return connect("127.0.0.1", address);
+    // A bound socket cannot reuse a port in TIME_WAIT, so long runs would use up all ports.
+    return connect(SocketChannel.open(), address);
   }
 
   /** Connects from another address of this host. */
   static RawInitiator connect(String from, Endpoint address) throws IOException {
+    return connect(SocketChannel.open().bind(new InetSocketAddress(from, 0)), address);
+  }
+
+  private static RawInitiator connect(SocketChannel socket, Endpoint address) throws IOException {
     HostAndPort portal = HostAndPort.fromString(address.toString());
-    SocketChannel socket = SocketChannel.open().bind(new InetSocketAddress(from, 0));
     socket.connect(new InetSocketAddress(portal.getHost(), portal.getPort()));
     return new RawInitiator(socket);
   }
