@@ -80,7 +80,8 @@ public final class DegradedStartSafetyCheck {
 
   /**
    * Votes by publishing this node's copy of the record of in-sync disks. The vote is valid only
-   * during the node's current incarnation.
+   * during the node's current incarnation. No first vote is stored while ZooKeeper has no record,
+   * because it would outlast a deleted volume.
    */
   public void vote() throws IOException {
     // Each attempt loads the copy again, so that a retry cannot replace a newer vote.
@@ -139,7 +140,8 @@ public final class DegradedStartSafetyCheck {
   }
 
   private ClusterTextRecordStore votes() {
-    return new ClusterTextRecordStore(node, InSyncVote.OF_NODES);
+    return ClusterTextRecordStore.dependingOn(
+        node, InSyncVote.OF_NODES, InSyncDiskRecordStore.path(array));
   }
 
   private String key(int voter) {

@@ -48,6 +48,11 @@ final class InSyncDiskRecordStore {
     this.key = array.toString();
   }
 
+  /** Returns the path of an array's record. */
+  static String path(UUID array) {
+    return "/" + KIND + "/" + array;
+  }
+
   /** Implements {@link io.mirrorctl.core.array.ClusterPort#refuseStale}. */
   void refuseStale(AvailableDisks disks) throws IOException {
     if (startOptions.needsSafetyCheck() && disks.membersMissing()) {

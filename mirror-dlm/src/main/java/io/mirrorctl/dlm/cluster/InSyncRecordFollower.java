@@ -123,7 +123,7 @@ final class InSyncRecordFollower {
 
   private Optional<InSyncMembers> readRecord(UUID array) throws IOException {
     try {
-      return Await.uninterruptibly(store.read(RECORDS + "/" + array), ACTION)
+      return Await.uninterruptibly(store.read(InSyncDiskRecordStore.path(array)), ACTION)
           .flatMap(ClusterTextRecordStore::textOf)
           .map(text -> InSyncDisksRecord.decode(text).members());
     } catch (IllegalArgumentException unreadable) {

@@ -66,15 +66,29 @@ public final class WitnessVoter {
     // If a commit has an unknown outcome, the follower votes again after the reconnect.
     Optional<StoreEntry> stored = Await.uninterruptibly(store.read(path), ACTION);
     if (stored.isEmpty()) {
-      commit(new StoreOp.Create(WITNESS_VOTES, Bytes.EMPTY, StoreOp.Lifetime.PERSISTENT));
-      commit(new StoreOp.Create(path, data, StoreOp.Lifetime.PERSISTENT));
+      createVote(array, path, data);
     } else if (!stored.get().data().equals(data)) {
       commit(new StoreOp.Put(path, data, stored.get().version()));
     }
   }
 
-  private void commit(StoreOp change) throws IOException {
-    CommitResult _ = Await.uninterruptibly(store.commit(List.of(change)), ACTION);
+  /**
+   * Stores a first vote only while the record exists, so that it cannot outlast a deleted volume.
+   * If the record changes in the meantime, the follower votes again.
+   */
+  private void createVote(UUID array, String path, Bytes data) throws IOException {
+    String recordPath = InSyncDiskRecordStore.path(array);
+    Optional<StoreEntry> record = Await.uninterruptibly(store.read(recordPath), ACTION);
+    if (record.isPresent()) {
+      commit(new StoreOp.Create(WITNESS_VOTES, Bytes.EMPTY, StoreOp.Lifetime.PERSISTENT));
+      commit(
+          new StoreOp.Check(recordPath, record.get().version()),
+          new StoreOp.Create(path, data, StoreOp.Lifetime.PERSISTENT));
+    }
+  }
+
+  private void commit(StoreOp... ops) throws IOException {
+    CommitResult _ = Await.uninterruptibly(store.commit(List.of(ops)), ACTION);
   }
 
   /** Returns the readable votes of the witnesses, for the node with the given incarnation. */

@@ -20,6 +20,7 @@ import io.mirrorctl.dlm.store.WatchDepth;
 import java.io.IOException;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.OptionalInt;
@@ -55,6 +56,9 @@ public final class ClusterTextRecordStore {
   private final String parentPath;
   private final boolean overwritesUnreadable;
 
+  /** The path of an entry without which {@link #update} creates no record. */
+  private final Optional<String> prerequisite;
+
   /** A function that computes the new text of a record from its current text. */
   @FunctionalInterface
   public interface Change {
@@ -83,13 +87,18 @@ public final class ClusterTextRecordStore {
    * @param kind the name of the collection
    */
   public ClusterTextRecordStore(Lockspace.Node node, String kind) {
-    this(node, kind, false);
+    this(node, kind, false, Optional.empty());
   }
 
-  private ClusterTextRecordStore(Lockspace.Node node, String kind, boolean overwritesUnreadable) {
+  private ClusterTextRecordStore(
+      Lockspace.Node node,
+      String kind,
+      boolean overwritesUnreadable,
+      Optional<String> prerequisite) {
     this.node = node;
     this.parentPath = StorePath.checkEntry("/" + kind);
     this.overwritesUnreadable = overwritesUnreadable;
+    this.prerequisite = prerequisite;
   }
 
   /**
@@ -97,7 +106,16 @@ public final class ClusterTextRecordStore {
    * that an update can replace it. Use it for records that are unsafe to leave out of date.
    */
   public static ClusterTextRecordStore overwritingUnreadable(Lockspace.Node node, String kind) {
-    return new ClusterTextRecordStore(node, kind, true);
+    return new ClusterTextRecordStore(node, kind, true, Optional.empty());
+  }
+
+  /**
+   * Creates an accessor whose {@link #update} creates a record only while the entry at the given
+   * path exists, and otherwise does nothing. Whoever removes that entry first and the records
+   * afterwards therefore leaves none behind.
+   */
+  public static ClusterTextRecordStore dependingOn(Lockspace.Node node, String kind, String path) {
+    return new ClusterTextRecordStore(node, kind, false, Optional.of(path));
   }
 
   private String path(String name) {
@@ -203,9 +221,19 @@ public final class ClusterTextRecordStore {
         return;
       }
       OptionalInt version = stored.stream().mapToInt(ClusterTextRecord::version).findFirst();
+      List<StoreOp> checks = List.of();
+      if (stored.isEmpty() && prerequisite.isPresent()) {
+        Optional<StoreEntry> entry = waiter.await(node.store().read(prerequisite.get()));
+        if (entry.isEmpty()) {
+          return;
+        }
+        checks = List.of(new StoreOp.Check(prerequisite.get(), entry.get().version()));
+      }
       RecordUpdateResult outcome =
           waiter.await(
-              next.isPresent() ? put(name, next.get(), version) : remove(name, version.getAsInt()));
+              next.isPresent()
+                  ? put(name, next.get(), version, checks)
+                  : remove(name, version.getAsInt()));
       switch (outcome) {
         case RecordUpdateResult.Done _ -> {
           return;
@@ -223,6 +251,11 @@ public final class ClusterTextRecordStore {
    * @throws IllegalArgumentException if the text is too long
    */
   public CompletableFuture<RecordUpdateResult> put(String name, String text, OptionalInt expected) {
+    return put(name, text, expected, List.of());
+  }
+
+  private CompletableFuture<RecordUpdateResult> put(
+      String name, String text, OptionalInt expected, List<StoreOp> checks) {
     int bytes = text.getBytes(StandardCharsets.UTF_8).length;
     checkArgument(
         bytes <= MAX_BYTES,
@@ -238,12 +271,12 @@ public final class ClusterTextRecordStore {
             ? new StoreOp.Put(path, data, expected.getAsInt())
             : new StoreOp.Create(path, data, StoreOp.Lifetime.PERSISTENT);
     int nextVersion = EntryVersionArithmetic.next(expected.orElse(EntryVersionArithmetic.NONE));
-    return new Commit(change, nextVersion, uniquePrefix).run();
+    return new Commit(change, checks, nextVersion, uniquePrefix).run();
   }
 
   /** Removes a record if it has the expected version. */
   public CompletableFuture<RecordUpdateResult> remove(String name, int expected) {
-    return new Commit(new StoreOp.Delete(path(name), expected), expected, "").run();
+    return new Commit(new StoreOp.Delete(path(name), expected), List.of(), expected, "").run();
   }
 
   /**
@@ -275,6 +308,7 @@ public final class ClusterTextRecordStore {
   /** One change to a record, which is retried until its outcome is known. */
   private final class Commit {
     private final StoreOp change;
+    private final List<StoreOp> checks;
     private final int nextVersion;
     private final String uniquePrefix;
     private final CompletableFuture<RecordUpdateResult> outcome = new CompletableFuture<>();
@@ -285,11 +319,13 @@ public final class ClusterTextRecordStore {
     /**
      * Creates a change that has not been submitted yet.
      *
+     * @param checks further conditions, whose failure counts as a version conflict
      * @param nextVersion the version that the change produces
      * @param uniquePrefix a prefix that uniquely identifies the data that this change writes
      */
-    Commit(StoreOp change, int nextVersion, String uniquePrefix) {
+    Commit(StoreOp change, List<StoreOp> checks, int nextVersion, String uniquePrefix) {
       this.change = change;
+      this.checks = checks;
       this.nextVersion = nextVersion;
       this.uniquePrefix = uniquePrefix;
     }
@@ -300,7 +336,9 @@ public final class ClusterTextRecordStore {
     }
 
     private void submit() {
-      commit(List.of(node.standing().check(), change), this::onCommitResult);
+      List<StoreOp> ops = new ArrayList<>(List.of(node.standing().check(), change));
+      ops.addAll(checks);
+      commit(ops, this::onCommitResult);
     }
 
     private void commit(List<StoreOp> ops, Consumer<CommitResult> then) {
@@ -338,7 +376,7 @@ public final class ClusterTextRecordStore {
         node.standing()
             .membershipRevoked("a change of record %s was refused".formatted(change.path()));
         outcome.complete(new RecordUpdateResult.NotMember());
-      } else if (reason == Reason.NO_ENTRY && change instanceof StoreOp.Create) {
+      } else if (index == 1 && reason == Reason.NO_ENTRY && change instanceof StoreOp.Create) {
         createParent();
       } else {
         outcome.complete(new RecordUpdateResult.VersionConflict());

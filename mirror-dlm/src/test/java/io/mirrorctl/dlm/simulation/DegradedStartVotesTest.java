@@ -8,8 +8,12 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.cluster.LocalInSyncRecordStore;
 import io.mirrorctl.dlm.cluster.WitnessVoter;
+import io.mirrorctl.dlm.store.Bytes;
+import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreOp;
 import java.io.IOException;
 import java.time.Duration;
+import java.util.List;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.BooleanSupplier;
@@ -138,6 +142,46 @@ class DegradedStartVotesTest {
     backup.restore();
   }
 
+  /** The record appears, which makes everybody vote, and is erased at each moment of the voting. */
+  @Test
+  void noVoteOutlastsTheRecordOfADeletedVolume() {
+    var _ = serveOnTwoNodesWithAWitness();
+    Store store = connect(simulation.node("eraser"));
+    Bytes record = world.zooKeeper().peek("/in-sync/" + array).orElseThrow().data();
+    int mostVotes = 0;
+    for (int round = 0; round < 200; round++) {
+      var volume = new UUID(1, round);
+      String path = "/in-sync/" + volume;
+      commit(store, new StoreOp.Create(path, record, StoreOp.Lifetime.PERSISTENT));
+      simulation.run(Duration.ofNanos(round * 50_000L));
+      mostVotes = Math.max(mostVotes, votesOn(volume).size());
+      remove(store, path);
+      while (!votesOn(volume).isEmpty()) {
+        remove(store, votesOn(volume).getFirst());
+      }
+      run(first, () -> first.safetyCheck(volume).vote());
+      simulation.run(Duration.ofMillis(20));
+      assertThat(votesOn(volume)).as("leftover votes").isEmpty();
+    }
+    assertThat(mostVotes).isEqualTo(3);
+  }
+
+  private List<String> votesOn(UUID volume) {
+    return Stream.of("/in-sync-votes", "/in-sync-witnesses")
+        .flatMap(parent ->
+            world.zooKeeper().peekChildren(parent).stream().map(name -> parent + "/" + name))
+        .filter(path -> path.contains(volume.toString()))
+        .toList();
+  }
+
+  private void remove(Store store, String path) {
+    commit(store, new StoreOp.Delete(path, world.zooKeeper().peek(path).orElseThrow().version()));
+  }
+
+  private void commit(Store store, StoreOp op) {
+    await(store.commit(List.of(op))::isDone);
+  }
+
   private SimulatedNode serveOnTwoNodesWithAWitness() {
     third.crash();
     SimulatedNode witness = startWitness();
@@ -147,16 +191,20 @@ class DegradedStartVotesTest {
 
   private SimulatedNode startWitness() {
     SimulatedNode process = simulation.node("witness" + simulation.nanos());
+    WitnessVoter.start(connect(process), "witness", witnessCopies, process.threadedEnv().io());
+    return process;
+  }
+
+  private Store connect(SimulatedNode process) {
     Env env = process.threadedEnv();
-    Loop loop = env.loops().start("witness", (_, e) -> simulation.fail(new AssertionError(e)));
+    Loop loop = env.loops().start("client", (_, e) -> simulation.fail(new AssertionError(e)));
     var session =
         world
             .zooKeeper()
             .connectAsync(process, loop, SimulatedHost.SETTINGS.heartbeat().sessionTimeout())
             .toCompletableFuture();
     await(session::isDone);
-    WitnessVoter.start(session.join(), "witness", witnessCopies, env.io());
-    return process;
+    return session.join();
   }
 
   private void serve(SimulatedHost... hosts) {

@@ -57,6 +57,22 @@ class PlantedThirdCopyBugsTest {
             "I5:"),
         Arguments.of(
             PlantedBug.of(
+                "vote-late: a node votes after the record has been removed",
+                "dlm/record/ClusterTextRecordStore",
+                "ops.addAll(checks);",
+                ""),
+            "dlm.simulation.DegradedStartVotesTest#noVoteOutlastsTheRecordOfADeletedVolume",
+            "/in-sync-votes/"),
+        Arguments.of(
+            PlantedBug.of(
+                "vote-late-witness: a witness votes after the record has been removed",
+                "dlm/cluster/WitnessVoter",
+                "new StoreOp.Check(recordPath, record.get().version()),",
+                ""),
+            "dlm.simulation.DegradedStartVotesTest#noVoteOutlastsTheRecordOfADeletedVolume",
+            "/in-sync-witnesses/"),
+        Arguments.of(
+            PlantedBug.of(
                 "old-refused: a disk that is merely old counts as diverged",
                 "core/array/internal/assembly/SplitBrainDetection",
                 "return failure.isPresent()",
