@@ -71,6 +71,8 @@ final class ClusteredArrayJoiner {
 
   private static final Duration JOIN_RETRY_DELAY = Duration.ofMillis(500);
   private static final int MAX_JOIN_ATTEMPTS = 120;
+  private static final long ATTEMPTS_PER_ANSWER =
+      HandoverOffers.ANSWER_INTERVAL.dividedBy(JOIN_RETRY_DELAY);
 
   private final ClusterNode node;
   private final String name;
@@ -247,6 +249,9 @@ final class ClusteredArrayJoiner {
         case JoinOutcome.Joined _ -> {}
         case JoinOutcome.Full(int members, int needTakeover) -> {
           boolean mayChange = needTakeover > 0 || isAnyNodeUnreachable();
+          if (!mayChange || attempt % ATTEMPTS_PER_ANSWER == 0) {
+            new HandoverOffers(node, properties.uuid()).answerWithoutSlot(probeDevices, lockspace);
+          }
           if (!mayChange || !mayRetry) {
             throw new IOException(
                 "%s has %d bitmap slots, and none is free: %d are used by nodes, and %d are waiting for a takeover"

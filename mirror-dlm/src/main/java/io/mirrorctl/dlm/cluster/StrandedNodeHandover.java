@@ -4,24 +4,14 @@ import com.google.common.collect.ImmutableMap;
 import com.google.common.collect.Sets;
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.env.Await;
-import io.mirrorctl.core.format.MemberMetadata;
-import io.mirrorctl.core.format.OwnershipClaimArea;
-import io.mirrorctl.core.format.OwnershipClaimReadResult;
 import io.mirrorctl.core.format.OwnershipRecord;
-import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
-import io.mirrorctl.dlm.record.ClusterTextRecord;
-import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
-import java.time.Duration;
 import java.util.List;
-import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
-import java.util.TreeMap;
 import java.util.UUID;
 import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -39,16 +29,13 @@ import java.util.concurrent.atomic.AtomicBoolean;
  */
 final class StrandedNodeHandover {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(StrandedNodeHandover.class);
-  private static final String ACTION = "exchanging offers to hand over the array";
-  private static final Duration ANSWER_INTERVAL = Duration.ofSeconds(10);
 
   private final ClusterNode node;
-  private final UUID uuid;
   private final Lockspace lockspace;
   private final BitmapSlotLocks slots;
   private final ArrayMessageHandler messageHandler;
   private final DiskPathFailureCheck pathCheck;
-  private final ClusterTextRecordStore records;
+  private final HandoverOffers offers;
   private final AtomicBoolean busy = new AtomicBoolean();
 
   /** Whether this node may have stored an offer. */
@@ -62,23 +49,11 @@ final class StrandedNodeHandover {
       ArrayMessageHandler messageHandler,
       DiskPathFailureCheck pathCheck) {
     this.node = node;
-    this.uuid = uuid;
     this.lockspace = lockspace;
     this.slots = slots;
     this.messageHandler = messageHandler;
     this.pathCheck = pathCheck;
-    this.records =
-        ClusterTextRecordStore.overwritingUnreadable(node.lockspaceContext(), "handover");
-  }
-
-  private String key(int slot) {
-    return uuid + "." + slot;
-  }
-
-  private Optional<HandoverOffer> read(int slot) throws IOException {
-    return Await.uninterruptibly(records.read(key(slot)), ACTION)
-        .map(ClusterTextRecord::text)
-        .flatMap(HandoverOffer::decode);
+    this.offers = new HandoverOffers(node, uuid);
   }
 
   // ---- A node that runs the array
@@ -100,12 +75,12 @@ final class StrandedNodeHandover {
         return;
       }
       HandoverOffer offer = HandoverOffer.of(lastClaims);
-      Optional<HandoverOffer> stored = read(lockspace.slot());
+      Optional<HandoverOffer> stored = offers.read(lockspace.slot());
       if (stored.equals(Optional.of(offer.accept()))) {
         haltUnlessRecovered(array.get());
       } else if (!stored.equals(Optional.of(offer))) {
         offered = true;
-        records.update(key(lockspace.slot()), ACTION, _ -> Optional.of(offer.encode()));
+        offers.put(lockspace.slot(), offer);
       }
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "cannot offer the array to other nodes: {0}", e.getMessage());
@@ -116,7 +91,7 @@ final class StrandedNodeHandover {
 
   private void withdrawOffer() throws IOException {
     if (offered) {
-      records.update(key(lockspace.slot()), ACTION, _ -> Optional.empty());
+      offers.remove(lockspace.slot());
       offered = false;
     }
   }
@@ -156,71 +131,16 @@ final class StrandedNodeHandover {
     if (!node.pathPolicy().picksSide() || slots.peerSlots().isEmpty()) {
       return token.join();
     }
+    Runnable answer = () -> offers.answer(disks, slots);
     if (isRetry) {
-      answer(disks);
+      answer.run();
     }
-    Future<?> answers = node.env().repeat(ACTION, ANSWER_INTERVAL, () -> answer(disks));
+    Future<?> answers =
+        node.env().repeat(HandoverOffers.ACTION, HandoverOffers.ANSWER_INTERVAL, answer);
     try {
       return token.join();
     } finally {
       answers.cancel(false);
     }
-  }
-
-  private void answer(List<? extends BlockDevice> disks) {
-    try {
-      for (Map.Entry<Integer, HandoverOffer> one : acceptableOffers(disks).entrySet()) {
-        HandoverOffer offer = one.getValue();
-        records.update(
-            key(one.getKey()),
-            ACTION,
-            stored ->
-                stored.map(text -> text.equals(offer.encode()) ? offer.accept().encode() : text));
-      }
-    } catch (IOException e) {
-      LOG.log(Level.DEBUG, "cannot answer the offers of stranded nodes: {0}", e.getMessage());
-    }
-  }
-
-  /**
-   * Returns the offers of all nodes that run the array, by slot. The result is empty if one of
-   * those nodes would stay, because this node could not start the array then.
-   */
-  private Map<Integer, HandoverOffer> acceptableOffers(List<? extends BlockDevice> disks)
-      throws IOException {
-    var offers = new TreeMap<Integer, HandoverOffer>();
-    for (int slot : slots.peerSlots()) {
-      Optional<HandoverOffer> offer = read(slot);
-      if (offer.isPresent() && hasCurrentCopy(disks, slot, offer.get())) {
-        offers.put(slot, offer.get());
-      }
-    }
-    return offers.isEmpty() || offers.keySet().containsAll(slots.peekActiveSlots())
-        ? offers
-        : Map.of();
-  }
-
-  private static boolean hasCurrentCopy(
-      List<? extends BlockDevice> disks, int slot, HandoverOffer offer) {
-    return disks.stream()
-        .flatMap(disk -> readClaim(disk, slot).stream())
-        .anyMatch(offer::isProvedBy);
-  }
-
-  private static Optional<HandoverOffer.Claim> readClaim(BlockDevice disk, int slot) {
-    try {
-      MemberMetadata metadata = MemberMetadata.read(disk);
-      Optional<Superblock> superblock = metadata.superblock().examinable();
-      Optional<OwnershipClaimArea> area = metadata.claimArea().filter(one -> slot < one.slots());
-      if (superblock.isPresent()
-          && area.isPresent()
-          && area.get().read(disk).get(slot) instanceof OwnershipClaimReadResult.Valid(var claim)) {
-        return Optional.of(HandoverOffer.Claim.of(superblock.get().deviceUuid(), claim));
-      }
-    } catch (IOException e) {
-      LOG.log(
-          Level.DEBUG, "{0}: cannot read the ownership records: {1}", disk.name(), e.getMessage());
-    }
-    return Optional.empty();
   }
 }

@@ -9,6 +9,7 @@ import org.junit.jupiter.api.Test;
 @PlantsBugs
 class PlantedStrandedNodeBugsTest {
   private static final String HANDOVER = "dlm/cluster/StrandedNodeHandover";
+  private static final String OFFERS = "dlm/cluster/HandoverOffers";
   private static final String SCHEDULES = "dlm.simulation.StrandedNodeSimulationTest#";
   private static final String HALTED = "the stranded node has halted";
 
@@ -26,7 +27,7 @@ class PlantedStrandedNodeBugsTest {
   void anyDiskIsAccepted() throws IOException, ReflectiveOperationException {
     PlantedBug.of(
             "a stranded node makes way for a node that has an older copy of its disk",
-            HANDOVER,
+            OFFERS,
             ".anyMatch(offer::isProvedBy);",
             ".anyMatch(claim -> true);")
         .assertFoundBy(SCHEDULES + "aNodeDoesNotMakeWayForAnOlderCopyOfItsDisk", HALTED);
@@ -36,10 +37,31 @@ class PlantedStrandedNodeBugsTest {
   void otherNodesAreIgnored() throws IOException, ReflectiveOperationException {
     PlantedBug.of(
             "a stranded node makes way although another node keeps the array",
-            HANDOVER,
+            OFFERS,
             "offers.keySet().containsAll(slots.peekActiveSlots())",
             "true")
         .assertFoundBy(SCHEDULES + "aNodeDoesNotMakeWayWhileAnotherOneWouldStay", HALTED);
+  }
+
+  @Test
+  void aNodeWithoutASlotNeverAnswers() throws IOException, ReflectiveOperationException {
+    PlantedBug.of(
+            "a stranded node keeps the array from a node that finds no free slot",
+            OFFERS,
+            "offers.keySet().containsAll(occupied)",
+            "false")
+        .assertFoundBy(SCHEDULES + "aNodeThatFindsNoFreeSlotTakesTheArray", "I18");
+  }
+
+  @Test
+  void aNodeWithoutASlotIgnoresOtherNodes() throws IOException, ReflectiveOperationException {
+    PlantedBug.of(
+            "a stranded node makes way for a node without a slot although another node keeps the array",
+            OFFERS,
+            "offers.keySet().containsAll(occupied)",
+            "true")
+        .assertFoundBy(
+            SCHEDULES + "aNodeDoesNotMakeWayForOneWithoutASlotWhileAnotherOneWouldStay", HALTED);
   }
 
   @Test

@@ -9,6 +9,7 @@ import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimFault;
 import io.mirrorctl.dlm.cluster.ClusterArray;
+import io.mirrorctl.dlm.lock.SlotState;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
@@ -130,6 +131,44 @@ class StrandedNodeSimulationTest {
   }
 
   @Test
+  void aNodeThatFindsNoFreeSlotTakesTheArray() throws IOException {
+    start(3);
+    kill(host(2));
+    strand(host(0));
+    strand(host(1));
+    useUpTheSlots(host(2));
+    host(2).restart();
+
+    new LivenessChecker(world).check(Optional.empty());
+
+    assertThat(host(2).hasServed()).isTrue();
+    world.recoverAndVerify();
+  }
+
+  @Test
+  void aNodeDoesNotMakeWayForOneWithoutASlotWhileAnotherOneWouldStay() throws IOException {
+    strandBesideAnEarlierRelease();
+    useUpTheSlots(host(2));
+    host(2).restart();
+
+    assertStays(host(0));
+  }
+
+  /** Kills a node whenever it has got a slot. The stranded nodes cannot take such a slot over. */
+  private void useUpTheSlots(SimulatedHost host) {
+    while (freeSlots() > 0) {
+      long before = freeSlots();
+      host.restart();
+      assertThat(simulation.runUntil(() -> freeSlots() < before, HANDOVER)).isTrue();
+      kill(host);
+    }
+  }
+
+  private long freeSlots() {
+    return host(0).array().orElseThrow().lockspace().view().slotsIn(SlotState.Free.class).size();
+  }
+
+  @Test
   void aNodeWhoseDiskIsAwayForEveryoneKeepsTheArray() throws IOException {
     start(2);
     kill(host(1));
@@ -150,7 +189,7 @@ class StrandedNodeSimulationTest {
     kill(host(1));
     var wholeDisk = new SectorRange(0, copy().storage().sizeBytes() / 512);
     copy().inject(SimFault.writes(wholeDisk, IoFailure.NO_SPACE));
-    simulation.run(HANDOVER); // Earlier attempts to join would use up the free slots.
+    simulation.run(HANDOVER); // The node makes its offer.
     host(1).restart();
 
     assertStays(host(0));
@@ -185,6 +224,13 @@ class StrandedNodeSimulationTest {
 
   @Test
   void aNodeDoesNotMakeWayWhileAnotherOneWouldStay() throws IOException {
+    strandBesideAnEarlierRelease();
+    host(2).restart();
+
+    assertStays(host(0));
+  }
+
+  private void strandBesideAnEarlierRelease() throws IOException {
     start(3);
     host(1).actAsEarlierRelease(true);
     kill(host(1));
@@ -192,9 +238,6 @@ class StrandedNodeSimulationTest {
     assertServes(host(1));
     kill(host(2));
     List.of(host(0), host(1)).forEach(this::strand);
-    host(2).restart();
-
-    assertStays(host(0));
   }
 
   @Test
