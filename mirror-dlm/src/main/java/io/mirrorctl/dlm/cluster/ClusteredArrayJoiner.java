@@ -249,13 +249,13 @@ final class ClusteredArrayJoiner {
         case JoinOutcome.Joined _ -> {}
         case JoinOutcome.Full(int members, int needTakeover) -> {
           boolean mayChange = needTakeover > 0 || isAnyNodeUnreachable();
-          if (!mayChange || attempt % ATTEMPTS_PER_ANSWER == 0) {
-            new HandoverOffers(node, properties.uuid()).answerWithoutSlot(probeDevices, lockspace);
-          }
           if (!mayChange || !mayRetry) {
             throw new IOException(
                 "%s has %d bitmap slots, and none is free: %d are used by nodes, and %d are waiting for a takeover"
                     .formatted(name, properties.slots(), members, needTakeover));
+          }
+          if (attempt % ATTEMPTS_PER_ANSWER == 0) {
+            new HandoverOffers(node, properties.uuid()).answerWithoutSlot(probeDevices, lockspace);
           }
           sleepBeforeRetry();
         }
