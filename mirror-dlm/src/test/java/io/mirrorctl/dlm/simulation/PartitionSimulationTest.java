@@ -395,4 +395,29 @@ class PartitionSimulationTest {
     assertServe(List.of(host(1)), LIMIT.multipliedBy(2));
     assertThat(inSync()).containsExactly(1);
   }
+
+  @Test
+  void afterAnInterruptedJoinTheArrayWaitsForAllDisks() throws IOException {
+    start(3, 2);
+    world.hosts().forEach(SimulatedHost::crash);
+    simulation.run(Duration.ofSeconds(10));
+    assertThat(world.interruptedJoins().hasVoidedSeal()).isFalse();
+    host(0).restart();
+    assertThat(
+            simulation.runUntil(
+                () -> !world.zooKeeper().peekChildren("/cluster/nodes").isEmpty(), LIMIT))
+        .isTrue();
+    host(0).crash();
+    SimulatedSharedDisk missing = world.disks().getLast();
+    world.hosts().forEach(host -> host.connectivity().cut(missing));
+    world.hosts().forEach(SimulatedHost::restart);
+
+    new LivenessChecker(world).check(Optional.empty());
+    simulation.run(LIMIT);
+
+    assertThat(world.hosts()).allMatch(host -> host.array().isEmpty());
+    world.hosts().forEach(host -> host.connectivity().restore(missing));
+    assertServe(world.hosts(), LIMIT);
+    assertThat(world.interruptedJoins().hasVoidedSeal()).isFalse();
+  }
 }

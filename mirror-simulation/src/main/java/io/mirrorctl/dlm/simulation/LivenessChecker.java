@@ -9,7 +9,8 @@ import java.util.Optional;
  * The checker of invariant I18: while a fault persists, some node serves the array within a bounded
  * time, provided that a node reaches a provably current copy. A copy is provably current if it is
  * in sync, and either a node that reaches it runs the array or a majority of the nodes is alive to
- * vote. Nothing repairs the cluster while the checker waits.
+ * vote. After an {@linkplain InterruptedJoinTracker interrupted join}, a vote proves nothing, so a
+ * start needs all disks. Nothing repairs the cluster while the checker waits.
  */
 final class LivenessChecker {
   /**
@@ -59,10 +60,16 @@ final class LivenessChecker {
     List<SimulatedHost> alive =
         cluster.hosts().stream().filter(host -> !host.process().isKilled()).toList();
     boolean hasMajority = 2 * alive.size() > cluster.hosts().size();
+    boolean needsAllDisks = cluster.interruptedJoins().hasVoidedSeal();
     return alive.stream()
-        .filter(host -> hasMajority || host.array().isPresent())
+        .filter(host ->
+            host.array().isPresent() || (hasMajority && (!needsAllDisks || reachesAllDisks(host))))
         .anyMatch(host ->
             cluster.bitmapChecker().inSync().stream()
                 .anyMatch(disk -> !host.connectivity().isCut(disk)));
+  }
+
+  private boolean reachesAllDisks(SimulatedHost host) {
+    return cluster.disks().stream().noneMatch(host.connectivity()::isCut);
   }
 }

@@ -93,6 +93,7 @@ final class SimulatedCluster {
   private final Simulation simulation;
   private final SimulationEventTrace trace;
   private final SimulatedZooKeeper zooKeeper;
+  private final InterruptedJoinTracker interruptedJoins;
   private final LeaseRenewalTracker leases;
 
   /** The size of the array as clients see it. */
@@ -148,6 +149,7 @@ final class SimulatedCluster {
             (change, isExcluded) ->
                 hosts().forEach(host -> host.checkQuiesced(change, isExcluded)));
     this.zooKeeper = new SimulatedZooKeeper(simulation);
+    this.interruptedJoins = new InterruptedJoinTracker(zooKeeper);
     this.leases = new LeaseRenewalTracker(simulation, zooKeeper, this::onLeaseRenewed);
     this.triggers = new SimulationFaultTriggers(simulation);
     this.faults = new SimulationFaultInjector(this);
@@ -267,6 +269,10 @@ final class SimulatedCluster {
   /** Returns the checker for checksums, or empty if the array has no checksums. */
   Optional<ChecksumInvariantChecker> checksums() {
     return checksums;
+  }
+
+  InterruptedJoinTracker interruptedJoins() {
+    return interruptedJoins;
   }
 
   BitmapInvariantChecker bitmapChecker() {
