@@ -9,9 +9,12 @@ import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.BooleanSupplier;
+import java.util.stream.LongStream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.MethodSource;
 
 /** Simulates a disk that stops responding to all nodes. */
 @ExtendWith(SuppressLogging.class)
@@ -26,6 +29,16 @@ class HungDiskSimulationTest {
         SimulationProfile.find("nodes").orElseThrow(),
         simulation,
         SimulationEventTrace.hashOnly(simulation));
+  }
+
+  /** Whether a write is in flight when a path stalls depends on the schedule. */
+  static LongStream schedules() {
+    return LongStream.range(6, 12);
+  }
+
+  private void useSeed(long seed) {
+    simulation = new Simulation(seed);
+    world = newWorld(simulation);
   }
 
   private void await(BooleanSupplier condition) {
@@ -112,8 +125,10 @@ class HungDiskSimulationTest {
     assertContinueWithout(disk, world.hosts());
   }
 
-  @Test
-  void anOperatorNeedNotWaitUntilTheNodeFailsTheDiskAutomatically() throws IOException {
+  @ParameterizedTest
+  @MethodSource("schedules")
+  void anOperatorNeedNotWaitUntilTheNodeFailsTheDiskAutomatically(long seed) throws IOException {
+    useSeed(seed);
     world.start();
     await(() -> areServing(world.hosts()));
     SimulatedSharedDisk disk = world.disks().getFirst();
@@ -132,8 +147,10 @@ class HungDiskSimulationTest {
   }
 
   /** Those writes could reach the disk after its rebuild, and overwrite newer data. */
-  @Test
-  void aDiskIsNotReAddedWhileAStoppingNodeHasWritesInFlightToIt() throws IOException {
+  @ParameterizedTest
+  @MethodSource("schedules")
+  void aDiskIsNotReAddedWhileAStoppingNodeHasWritesInFlightToIt(long seed) throws IOException {
+    useSeed(seed);
     world.start();
     await(() -> areServing(world.hosts()));
     SimulatedSharedDisk disk = world.disks().getFirst();
@@ -165,8 +182,7 @@ class HungDiskSimulationTest {
   @Test
   void theLastDiskIsAwaitedWhenEachDiskHangsForADifferentNode() throws IOException {
     for (long seed = 0; seed < 4; seed++) {
-      simulation = new Simulation(seed);
-      world = newWorld(simulation);
+      useSeed(seed);
       hangEachDiskForADifferentNode();
     }
   }

@@ -322,9 +322,12 @@ class PartitionSimulationTest {
     assertOnlyTheLostDiskIsFailed(Duration.ofSeconds(3), 10);
   }
 
+  /** The risk arises only in some schedules, so several are tried. */
   @Test
   void aDiskThatRespondsBeforeItsTimeoutIsNotFailedWithThePartitionedOne() throws IOException {
-    assertOnlyTheLostDiskIsFailed(Duration.ofSeconds(17), 1);
+    for (int run = 0; run < 5; run++) {
+      assertOnlyTheLostDiskIsFailed(Duration.ofSeconds(17), 1);
+    }
   }
 
   @Test
