@@ -146,6 +146,31 @@ class StrandedNodeSimulationTest {
   }
 
   @Test
+  void aNodeDoesNotMakeWayForOneThatIsGivingUpItsWaitForASlot() throws IOException {
+    start(3);
+    kill(host(2));
+    strand(host(0));
+    strand(host(1));
+    useUpTheSlots(host(2));
+    simulation.run(HANDOVER); // The nodes make their offers.
+    ClusterArray array = host(0).array().orElseThrow();
+    host(2).restart();
+    assertThat(simulation.runUntil(host(2)::isStartingArray, HANDOVER)).isTrue();
+
+    // The node looks for offers every 10 s, and gives up after 60 s.
+    simulation.run(Duration.ofSeconds(5));
+    strand(host(2));
+    simulation.run(Duration.ofSeconds(50));
+    host(2).connectivity().restore(copy());
+    assertThat(simulation.runUntil(() -> !host(2).isStartingArray(), HANDOVER)).isTrue();
+    simulation.run(Duration.ofSeconds(5));
+
+    assertThat(array.haltReason()).as("the reason why the stranded node has halted").isEmpty();
+    new LivenessChecker(world).check(Optional.empty());
+    assertThat(host(2).hasServed()).isTrue();
+  }
+
+  @Test
   void aNodeDoesNotMakeWayForOneWithoutASlotWhileAnotherOneWouldStay() throws IOException {
     strandBesideAnEarlierRelease();
     useUpTheSlots(host(2));
