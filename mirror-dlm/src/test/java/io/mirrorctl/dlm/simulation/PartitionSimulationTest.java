@@ -399,9 +399,10 @@ class PartitionSimulationTest {
     assertThat(inSync()).containsExactly(1);
   }
 
-  @Test
-  void afterAnInterruptedJoinTheArrayWaitsForAllDisks() throws IOException {
-    start(3, 2);
+  /**
+   * Crashes all nodes, and one of them again between entering the cluster and counting its join.
+   */
+  private void crashAllAndInterruptAJoin() {
     world.hosts().forEach(SimulatedHost::crash);
     simulation.run(Duration.ofSeconds(10));
     assertThat(world.interruptedJoins().hasVoidedSeal()).isFalse();
@@ -411,6 +412,29 @@ class PartitionSimulationTest {
                 () -> !world.zooKeeper().peekChildren("/cluster/nodes").isEmpty(), LIMIT))
         .isTrue();
     host(0).crash();
+  }
+
+  @Test
+  void afterAnInterruptedJoinTheArrayStartsWithoutADiskThatHadFailed() throws IOException {
+    start(3, 2);
+    SimulatedSharedDisk failed = world.disks().getLast();
+    world.hosts().forEach(host -> host.connectivity().cut(failed));
+    simulation.run(Duration.ofSeconds(10));
+    assertThat(inSync()).containsExactly(0);
+    crashAllAndInterruptAJoin();
+    simulation.run(Duration.ofSeconds(10));
+    assertThat(world.interruptedJoins().hasVoidedSeal()).isTrue();
+    world.hosts().forEach(SimulatedHost::restart);
+
+    new LivenessChecker(world).check(Optional.empty());
+
+    assertThat(world.hosts()).anyMatch(SimulatedHost::hasServed);
+  }
+
+  @Test
+  void afterAnInterruptedJoinTheArrayWaitsForAllMembers() throws IOException {
+    start(3, 2);
+    crashAllAndInterruptAJoin();
     SimulatedSharedDisk missing = world.disks().getLast();
     world.hosts().forEach(host -> host.connectivity().cut(missing));
     world.hosts().forEach(SimulatedHost::restart);

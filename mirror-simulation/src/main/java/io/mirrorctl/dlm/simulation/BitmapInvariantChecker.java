@@ -476,7 +476,7 @@ final class BitmapInvariantChecker {
         .toList();
   }
 
-  private Optional<Superblock> superblock(SimulatedSharedDisk disk) {
+  Optional<Superblock> superblock(SimulatedSharedDisk disk) {
     return superblocks.computeIfAbsent(disk, BitmapInvariantChecker::read);
   }
 

@@ -1,16 +1,19 @@
 package io.mirrorctl.dlm.simulation;
 
 import io.mirrorctl.core.env.Invariant;
+import io.mirrorctl.core.format.Superblock;
 import java.time.Duration;
+import java.util.Comparator;
 import java.util.List;
 import java.util.Optional;
+import java.util.stream.IntStream;
 
 /**
  * The checker of invariant I18: while a fault persists, some node serves the array within a bounded
  * time, provided that a node reaches a provably current copy. A copy is provably current if it is
  * in sync, and either a node that reaches it runs the array or a majority of the nodes is alive to
  * vote. After an {@linkplain InterruptedJoinTracker interrupted join}, a vote proves nothing, so a
- * start needs all disks. Nothing repairs the cluster while the checker waits.
+ * start needs all members. Nothing repairs the cluster while the checker waits.
  */
 final class LivenessChecker {
   /**
@@ -60,16 +63,28 @@ final class LivenessChecker {
     List<SimulatedHost> alive =
         cluster.hosts().stream().filter(host -> !host.process().isKilled()).toList();
     boolean hasMajority = 2 * alive.size() > cluster.hosts().size();
-    boolean needsAllDisks = cluster.interruptedJoins().hasVoidedSeal();
+    boolean needsAllMembers = cluster.interruptedJoins().hasVoidedSeal();
     return alive.stream()
         .filter(host ->
-            host.array().isPresent() || (hasMajority && (!needsAllDisks || reachesAllDisks(host))))
+            host.array().isPresent()
+                || (hasMajority && (!needsAllMembers || reachesAllMembers(host))))
         .anyMatch(host ->
             cluster.bitmapChecker().inSync().stream()
                 .anyMatch(disk -> !host.connectivity().isCut(disk)));
   }
 
-  private boolean reachesAllDisks(SimulatedHost host) {
-    return cluster.disks().stream().noneMatch(host.connectivity()::isCut);
+  /** Returns whether the host reaches every member that the newest of its superblocks names. */
+  private boolean reachesAllMembers(SimulatedHost host) {
+    List<Superblock> reached =
+        cluster.disks().stream()
+            .filter(disk -> !host.connectivity().isCut(disk))
+            .flatMap(disk -> cluster.bitmapChecker().superblock(disk).stream())
+            .toList();
+    return reached.stream().max(Comparator.comparingLong(Superblock::events)).stream()
+        .flatMap(newest ->
+            IntStream.range(0, newest.devRoles().length())
+                .filter(number -> newest.roleOf(number) < newest.raidDisks())
+                .boxed())
+        .allMatch(number -> reached.stream().anyMatch(one -> one.devNumber() == number));
   }
 }
