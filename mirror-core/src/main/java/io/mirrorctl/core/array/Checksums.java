@@ -4,6 +4,7 @@ import com.google.common.collect.ImmutableMap;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.integrity.BackgroundChecksumUpdater;
 import io.mirrorctl.core.array.internal.integrity.ChecksumConversion;
+import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.ChecksumKind;
 import java.io.IOException;
 import java.util.Optional;
@@ -15,11 +16,11 @@ import java.util.Optional;
  * <p>Threading: any thread.
  */
 public final class Checksums {
-  /** The setting that determines which client reads are verified against their checksums. */
+  /** A former setting, which has no effect, because all reads are verified. */
   public enum Verify {
-    /** Verifies a read of whole blocks if their checksums are in memory or are cheap to load. */
+    /** Means the same as {@link #ALL}. */
     CACHED,
-    /** Verifies all reads, at the cost of additional disk reads. */
+    /** Verifies all reads. */
     ALL
   }
 
@@ -29,6 +30,7 @@ public final class Checksums {
    *
    * @param coveredBytes the number of bytes that have checksums; the remaining checksums are
    *     computed in the background
+   * @param verify always {@link Verify#ALL}
    * @param wrongBlocks for each disk, the number of 4096-byte blocks that were incorrect on that
    *     disk and correct on another
    * @param unresolvedBlocks the number of times that a block did not match its checksum on any disk
@@ -85,12 +87,12 @@ public final class Checksums {
 
   /**
    * Enables checksums, which are then computed in the background. If the array already has
-   * checksums, this method changes only which reads are verified.
+   * checksums, nothing changes.
    *
    * @throws ArrayException if {@link #checkOn()} fails, or if another node refuses the change
    */
   public void turnOn(Verify reads) throws IOException {
-    checksums.turnOn(reads);
+    checksums.turnOn(ChecksumArea.MAX_VALUES_PER_PAGE);
   }
 
   /**
@@ -98,7 +100,7 @@ public final class Checksums {
    * is for simulations of small arrays.
    */
   public void turnOn(Verify reads, int valuesPerPage) throws IOException {
-    checksums.turnOn(reads, valuesPerPage);
+    checksums.turnOn(valuesPerPage);
   }
 
   /**

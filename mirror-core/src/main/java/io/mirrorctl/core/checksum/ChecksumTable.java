@@ -13,9 +13,9 @@ import io.mirrorctl.core.format.ChecksumKind;
 import java.util.BitSet;
 import java.util.HashMap;
 import java.util.HashSet;
-import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.Set;
 import java.util.SortedMap;
@@ -69,7 +69,7 @@ public final class ChecksumTable {
   private volatile ChecksumArea area;
   private volatile ChecksumKind kind = ChecksumKind.CRC32C;
   private final MemoryBudget.Account updateMemory;
-  private final MemoryBudget.Account cacheMemory;
+
   private final long maxCachedPages;
   private final BitSet markedPages = new BitSet();
   private final BitSet pendingPages = new BitSet();
@@ -118,7 +118,7 @@ public final class ChecksumTable {
   private final BitSet changedMarkBlocks = new BitSet();
 
   private final Map<Integer, PendingChecksumUpdates> updatesByPage = new HashMap<>();
-  private final LinkedHashMap<Integer, Page> cache = new LinkedHashMap<>(16, 0.75f, true);
+  private final PageCache<Page> cache;
 
   /**
    * Creates a table in which no page is marked as out of date, and which shares no memory.
@@ -141,7 +141,7 @@ public final class ChecksumTable {
       ChecksumArea area, MemoryBudget updates, MemoryBudget caches, long maxCacheBytes) {
     this.area = area;
     this.updateMemory = updates.open(() -> {});
-    this.cacheMemory = caches.open(this::evictOldest);
+    this.cache = new PageCache<>(caches, BLOCK_BYTES, this::evictOldest);
     this.maxCachedPages = maxCacheBytes / BLOCK_BYTES;
   }
 
@@ -458,7 +458,7 @@ public final class ChecksumTable {
    */
   public synchronized boolean isCached(SectorRange range) {
     for (int page = area.firstPage(range); page < area.endPage(range); page++) {
-      if (!cache.containsKey(page) && needsStoredPage(page)) {
+      if (!cache.contains(page) && needsStoredPage(page)) {
         return false;
       }
     }
@@ -475,12 +475,12 @@ public final class ChecksumTable {
    * suggests that a client is reading sequentially.
    */
   public synchronized boolean isPreviousPageCached(SectorRange range) {
-    return cache.containsKey(area.firstPage(range) - 1);
+    return cache.contains(area.firstPage(range) - 1);
   }
 
   /** Returns whether the cache has room for all pages. */
   public boolean canCacheAll() {
-    return area.pages() <= Math.min(maxCachedPages, cacheMemory.allowance() / BLOCK_BYTES);
+    return area.pages() <= Math.min(maxCachedPages, cache.capacity());
   }
 
   /**
@@ -495,7 +495,10 @@ public final class ChecksumTable {
     for (long block = values.firstBlock(); block < end; ) {
       int page = area.pageOf(block);
       long start = (long) page * area.valuesPerPage();
-      Page base = read.containsKey(page) ? read.get(page) : cache.getOrDefault(page, Page.EMPTY);
+      Page base =
+          read.containsKey(page)
+              ? read.get(page)
+              : Objects.requireNonNullElse(cache.get(page), Page.EMPTY);
       Page validBase = needsStoredPage(page) ? base : Page.EMPTY;
       PendingChecksumUpdates updates = updatesByPage.get(page);
       for (; block < Math.min(end, start + area.valuesPerPage()); block++) {
@@ -508,11 +511,15 @@ public final class ChecksumTable {
   /**
    * Returns the checksums of a range, for a caller that has its own cache of stored pages.
    *
-   * @param stored supplies the stored checksums of the range. It is called under the table's lock,
-   *     so no page is {@linkplain #markStored recorded as stored} in the meantime
+   * @param stored supplies the stored checksums of the range, if it has them. It is called under
+   *     the table's lock, so no page is {@linkplain #markStored recorded as stored} in the meantime
    */
-  public synchronized BlockChecksums withChanges(Supplier<BlockChecksums> stored) {
-    BlockChecksums values = stored.get();
+  public synchronized Optional<BlockChecksums> withChanges(
+      Supplier<Optional<BlockChecksums>> stored) {
+    return stored.get().map(this::applyChanges);
+  }
+
+  private BlockChecksums applyChanges(BlockChecksums values) {
     for (long block = values.firstBlock(); block < values.endBlock(); ) {
       int page = area.pageOf(block);
       long start = (long) page * area.valuesPerPage();
@@ -533,14 +540,12 @@ public final class ChecksumTable {
   /** Caches a page as it is currently stored on the members. */
   public void cache(int index, Page page) {
     var _ = put(index, page, true);
-    cacheMemory.reclaim();
+    cache.reclaim();
   }
 
   private synchronized Page put(int index, Page page, boolean replaces) {
-    Page newest = replaces ? page : cache.getOrDefault(index, page);
-    if (cache.put(index, newest) == null) {
-      cacheMemory.add(BLOCK_BYTES);
-    }
+    Page newest = replaces ? page : Objects.requireNonNullElse(cache.get(index), page);
+    cache.put(index, newest);
     if (cache.size() > maxCachedPages) {
       evictOldest();
     }
@@ -548,9 +553,12 @@ public final class ChecksumTable {
   }
 
   private synchronized void evictOldest() {
-    if (cache.pollFirstEntry() != null) {
-      cacheMemory.add(-BLOCK_BYTES);
-    }
+    cache.evictOldest();
+  }
+
+  /** Frees the cached pages that have not been used since the previous call. */
+  public synchronized void evictUnused() {
+    cache.evictUnused();
   }
 
   /**
@@ -559,14 +567,13 @@ public final class ChecksumTable {
    */
   public Page cacheIfAbsent(int index, Page page) {
     Page newest = put(index, page, false);
-    cacheMemory.reclaim();
+    cache.reclaim();
     return newest;
   }
 
   /** Clears the cache, because the pages on the members may have changed. */
   public synchronized void clearCache() {
-    cache.clear();
-    cacheMemory.add(-cacheMemory.used());
+    cache.removeIf(_ -> true);
   }
 
   /** A changed checksum page that has been assembled for writing to the members. */
@@ -583,6 +590,11 @@ public final class ChecksumTable {
       this.source = source;
       this.changes = source.changeCount();
       this.number = source.nextDraft();
+    }
+
+    /** Returns the index of the page. */
+    public int index() {
+      return index;
     }
 
     /** Returns the page to write to the members. */

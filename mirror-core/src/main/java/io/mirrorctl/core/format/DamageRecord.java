@@ -16,8 +16,9 @@ import java.util.stream.IntStream;
  * A persistent record of the damage found while checking, reading or recovering an array. All
  * positions are sector numbers within the array.
  *
- * <p>The record has a bounded size. If one of its lists of sectors has more than {@link
- * #MAX_RANGES} ranges, the ranges that are closest to each other are merged. A list can therefore
+ * <p>The record has a bounded size. Reads of damaged sectors fail, so that list never includes
+ * other sectors, and its ranges beyond the first {@link #MAX_RANGES} become uncertain. In the other
+ * lists, the ranges that are closest to each other are merged instead. The record can therefore
  * include intact sectors, but never omits an affected sector.
  *
  * @param damaged sectors in which no member matched the checksum
@@ -48,7 +49,11 @@ public record DamageRecord(
           BadBlockLog.EMPTY, BadBlockLog.EMPTY, BadBlockLog.EMPTY, ImmutableMap.of(), 0);
 
   public DamageRecord {
-    damaged = mergeToLimit(damaged);
+    if (damaged.ranges().size() > MAX_RANGES) {
+      BadBlockLog kept = BadBlockLog.of(damaged.ranges().subList(0, MAX_RANGES));
+      uncertain = uncertain.union(damaged.without(kept));
+      damaged = kept;
+    }
     differing = mergeToLimit(differing);
     uncertain = mergeToLimit(uncertain);
     wrongBlocks =

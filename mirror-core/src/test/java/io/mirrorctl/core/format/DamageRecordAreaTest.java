@@ -56,12 +56,16 @@ class DamageRecordAreaTest {
     BadBlockLog many =
         BadBlockLog.of(
             LongStream.range(1, 3000).mapToObj(i -> SectorRange.ofLength(i * i, 1)).toList());
-    DamageRecord record = DamageRecord.EMPTY.withSectors(many, many, many);
+    DamageRecord record = DamageRecord.EMPTY.withSectors(many, many, many.shifted(2));
     for (int member = 0; member < 200; member++) {
       record = record.plusWrongBlocks(new UUID(0, member), 1);
     }
     assertThat(record.damaged().ranges()).hasSize(DamageRecord.MAX_RANGES);
-    assertThat(many.without(record.damaged()).ranges()).isEmpty();
+    assertThat(record.damaged().without(many).ranges())
+        .as("intact sectors that fail reads")
+        .isEmpty();
+    assertThat(many.without(record.damaged()).without(record.uncertain()).ranges()).isEmpty();
+    assertThat(many.without(record.differing()).ranges()).isEmpty();
 
     var disk = new SimDisk("disk", 1 << 20);
     assertThat(AREA.read(disk, ARRAY)).as("a disk of an earlier release").isEqualTo(Stored.NONE);

@@ -1,6 +1,7 @@
 package io.mirrorctl.node.simulation;
 
 import com.google.common.base.Suppliers;
+import io.mirrorctl.core.array.internal.io.DamagedDataException;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
@@ -103,8 +104,17 @@ public final class ClientWrites {
     long offset = block(slot) * SimulatedVolumes.BLOCK;
     long acknowledged = world.acknowledgedValues(session.array().uuid()).getOrDefault(offset, 0L);
     ByteBuffer data = ByteBuffer.allocate(SimulatedVolumes.BLOCK);
-    device.read(offset, data);
+    read(device, offset, data);
     Invariant.check(data.getLong(0) >= acknowledged, "%s reads stale data", session.client());
+  }
+
+  /** Reads from a volume, and fails the run on damage, which no simulated fault causes. */
+  static void read(BlockDevice device, long offset, ByteBuffer into) throws IOException {
+    try {
+      device.read(offset, into);
+    } catch (DamagedDataException e) {
+      throw new AssertionError("I14: no fault explains the error " + e, e);
+    }
   }
 
   private static long block(int slot) {

@@ -219,7 +219,7 @@ final class SimulatedRollbacks {
               try (var _ = node.core().volumes().holdOpen(volume)) {
                 ByteBuffer data =
                     ByteBuffer.allocate(Math.toIntExact(volume.clientDevice().sizeBytes()));
-                volume.clientDevice().read(0, data);
+                ClientWrites.read(volume.clientDevice(), 0, data);
                 return classify(data.array());
               }
             })

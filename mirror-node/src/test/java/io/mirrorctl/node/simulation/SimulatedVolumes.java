@@ -634,7 +634,7 @@ public final class SimulatedVolumes {
                   node.running(name).orElseThrow(() -> new IOException(name + " has stopped"));
               ByteBuffer all =
                   ByteBuffer.allocate(Math.toIntExact(volume.clientDevice().sizeBytes()));
-              volume.clientDevice().read(0, all);
+              ClientWrites.read(volume.clientDevice(), 0, all);
               for (int block = 0; block < all.capacity() / BLOCK; block++) {
                 check(volume.uuid(), block, all.slice(block * BLOCK, BLOCK));
               }
@@ -644,7 +644,7 @@ public final class SimulatedVolumes {
 
   private void check(RunningArray volume, long block) throws IOException {
     ByteBuffer data = ByteBuffer.allocate(BLOCK);
-    volume.clientDevice().read(block * BLOCK, data);
+    ClientWrites.read(volume.clientDevice(), block * BLOCK, data);
     check(volume.uuid(), block, data.flip());
   }
 

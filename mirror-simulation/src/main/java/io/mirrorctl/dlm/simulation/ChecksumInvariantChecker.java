@@ -64,6 +64,9 @@ final class ChecksumInvariantChecker {
 
   private int completedChecks;
 
+  /** Whether a block has been corrupted on all members. */
+  private boolean hasDamage;
+
   ChecksumInvariantChecker(SimulatedCluster cluster) {
     this.cluster = cluster;
     this.random = cluster.simulation().random().split();
@@ -131,7 +134,7 @@ final class ChecksumInvariantChecker {
   private boolean isFalseAlarm(ArrayEvent event) {
     return switch (event) {
       case ArrayEvent.WrongDataCorrected corrected -> !corrected.disk().equals(corruptDisk);
-      case ArrayEvent.WrongData _, ArrayEvent.ChecksumMismatch _ -> true;
+      case ArrayEvent.WrongData _, ArrayEvent.ChecksumMismatch _ -> !hasDamage;
       default -> false;
     };
   }
@@ -219,7 +222,12 @@ final class ChecksumInvariantChecker {
   /** Checks that the unwritten blocks read as zeroes. Runs on a thread of the node. */
   void readUnwritten(ClusterArray array) throws IOException {
     ByteBuffer data = ByteBuffer.allocate(UNWRITTEN_BLOCKS * BLOCK_BYTES);
-    array.device().read(0, data.duplicate());
+    try {
+      array.device().read(0, data.duplicate());
+    } catch (IOException e) {
+      cluster.requestErrors().check(e);
+      throw e;
+    }
     int wrong = data.mismatch(ByteBuffer.allocate(data.capacity()));
     if (wrong >= 0) {
       fail("I14: a read returns corrupt data in block " + wrong / BLOCK_BYTES);
@@ -278,6 +286,10 @@ final class ChecksumInvariantChecker {
     faults.injectFaultDuringCorruption();
     awaitCheck(faults);
     checkRepaired();
+    if (random.nextInt(3) == 0 && oracle.isCovered(members())) {
+      hasDamage = true;
+      new DamageScenario(cluster, members(), random).run();
+    }
   }
 
   private void endWithoutNewCorruption(SimulationFaultInjector faults) {

@@ -187,6 +187,7 @@ final class SimulatedClient {
     try {
       return Optional.of(response.get());
     } catch (ExecutionException e) {
+      cluster.requestErrors().check(e.getCause());
       cluster
           .trace()
           .log(

@@ -117,6 +117,7 @@ final class SimulatedCluster {
    */
   private Optional<AtomicWriteTestRegion> atomicRegion = Optional.empty();
 
+  private final RequestErrorChecker requestErrors = new RequestErrorChecker(this);
   private Optional<ChecksumInvariantChecker> checksums = Optional.empty();
 
   private final SimulationFaultTriggers triggers;
@@ -267,6 +268,10 @@ final class SimulatedCluster {
   }
 
   /** Returns the checker for checksums, or empty if the array has no checksums. */
+  RequestErrorChecker requestErrors() {
+    return requestErrors;
+  }
+
   Optional<ChecksumInvariantChecker> checksums() {
     return checksums;
   }

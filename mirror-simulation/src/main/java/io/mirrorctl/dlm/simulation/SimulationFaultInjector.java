@@ -369,6 +369,7 @@ final class SimulationFaultInjector {
         .log(
             "%s cannot %s sectors %d to %d",
             disk.name(), reads ? "read" : "write", range.start(), range.end());
+    cluster.requestErrors().allowMediumErrors();
     disk.inject(
         reads
             ? SimFault.reads(range, IoFailure.MEDIUM).healedByRewrite()
@@ -394,6 +395,7 @@ final class SimulationFaultInjector {
   }
 
   private void injectBadSectorsEverywhere() {
+    cluster.requestErrors().allowMediumErrors();
     onAllDisks(
         "have bad sectors",
         Duration.ofMillis(100 + random.nextInt(900)),
@@ -416,6 +418,7 @@ final class SimulationFaultInjector {
             + random.nextInt(SimulatedCluster.REGION_SECTORS / 2);
     var range = SectorRange.ofLength(first, 1 + random.nextInt(2));
     cluster.trace().log("FAULT: no disk can read sectors %s", range);
+    cluster.requestErrors().allowMediumErrors();
     cluster.disks().forEach(disk -> disk.inject(SimFault.reads(range, IoFailure.MEDIUM)));
     failMember(host);
   }

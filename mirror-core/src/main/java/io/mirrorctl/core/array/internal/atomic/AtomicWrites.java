@@ -6,6 +6,7 @@ import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.internal.io.ArrayIoHalter;
 import io.mirrorctl.core.array.internal.io.ArrayIoPath;
 import io.mirrorctl.core.array.internal.io.AtomicWriteExecutor;
+import io.mirrorctl.core.array.internal.io.DamagedDataException;
 import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.ClientLivenessCheck;
@@ -83,9 +84,11 @@ public final class AtomicWrites implements AtomicWriteExecutor {
     if (length == 0) {
       return;
     }
+    ioPath.readIntegrity().verifyBeforeWrite(offset, length);
     while (!write(offset, from, area)) {
       // A member with larger sectors has been added, so the write is retried.
     }
+    ioPath.afterWrite(offset, length);
     from.position(from.limit());
   }
 
@@ -105,7 +108,7 @@ public final class AtomicWrites implements AtomicWriteExecutor {
     }
     RedoSlot redoSlot = redo.slot(area, ownSlot);
     try (var _ =
-        rangeLock.acquire(ioPath.integrityHook().rangeToLock(start, span), redoSlot.range())) {
+        rangeLock.acquire(ioPath.readIntegrity().rangeToLock(start, span), redoSlot.range())) {
       ioPath.checkNotStopping();
       // The redo area was released and may now be at a different location.
       if (!redo.usableArea().equals(Optional.of(area))) {
@@ -130,18 +133,32 @@ public final class AtomicWrites implements AtomicWriteExecutor {
     ByteBuffer old = buffers.acquire(span);
     ByteBuffer block = buffers.acquire(RedoArea.BLOCK_BYTES + span);
     try {
-      ioPath.read(start, old, true);
-      block.put(RedoArea.BLOCK_BYTES, old.flip(), 0, span);
+      Optional<ByteBuffer> previous = readOld(start, old, from.remaining() == span);
+      previous.ifPresent(data -> block.put(RedoArea.BLOCK_BYTES, data, 0, span));
       block.put(RedoArea.BLOCK_BYTES + skip, from, from.position(), from.remaining());
       ClientLivenessCheck.check();
       Void _ =
           ALWAYS_LIVE.run(() -> {
-            write(redoSlot, start, block, old);
+            write(redoSlot, start, block, previous);
             return null;
           });
     } finally {
       buffers.release(block);
       buffers.release(old);
+    }
+  }
+
+  /** Returns the content of a range, or empty if it is damaged and the write replaces it all. */
+  private Optional<ByteBuffer> readOld(long start, ByteBuffer into, boolean isReplaced)
+      throws IOException {
+    try {
+      ioPath.read(start, into, true);
+      return Optional.of(into.flip());
+    } catch (DamagedDataException e) {
+      if (!isReplaced) {
+        throw e;
+      }
+      return Optional.empty();
     }
   }
 
@@ -154,19 +171,23 @@ public final class AtomicWrites implements AtomicWriteExecutor {
    * Writes all of the data or none of it.
    *
    * @param block the buffer in the form that {@link RedoSlot#put} expects
-   * @param old the previous content of the range
+   * @param old the previous content of the range, unless it is damaged. Writing damaged data back
+   *     would give it a valid checksum
    */
-  private void write(RedoSlot redoSlot, long start, ByteBuffer block, ByteBuffer old)
+  private void write(RedoSlot redoSlot, long start, ByteBuffer block, Optional<ByteBuffer> old)
       throws IOException {
+    int span = block.limit() - RedoArea.BLOCK_BYTES;
     boolean journaled = false;
     try {
       uninterruptibly(() -> redoSlot.put(block, start, env.wallClock().millis()));
       journaled = true;
-      ByteBuffer written = block.slice(RedoArea.BLOCK_BYTES, old.limit());
+      ByteBuffer written = block.slice(RedoArea.BLOCK_BYTES, span);
       uninterruptibly(() -> ioPath.continueWrite(start, written));
     } catch (IOException e) {
-      if (journaled) {
-        rollBack(start, old);
+      if (journaled && old.isEmpty()) {
+        halt("an atomic write over damaged sectors could not be completed", e);
+      } else if (journaled) {
+        rollBack(start, old.get());
       }
       clearRecord(redoSlot);
       throw e;

@@ -86,7 +86,9 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   private final ReentrantLock labelLock = new ReentrantLock();
 
   private volatile Optional<ChecksumSubsystem> subsystem = Optional.empty();
-  private volatile Verify verify = Verify.CACHED;
+
+  /** Whether checksums are off only for the duration of a shrink. */
+  private volatile boolean isShrinking;
 
   /** Whether the checksum label must be read again because another node has proposed a change. */
   private volatile boolean labelMayChange;
@@ -121,7 +123,9 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
             damageStorage,
             cluster,
             access.isReadOnly(),
-            () -> SectorRange.coveringBytes(0, subsystem.isPresent() ? arrayBytes() : 0),
+            () ->
+                SectorRange.coveringBytes(
+                    0, subsystem.isPresent() || isShrinking ? arrayBytes() : 0),
             env);
     this.reconciler = new MemberCopyReconciler(bitmap, damage, cluster.isShared());
     this.corruptionReporter = new CorruptionReporter(access.name(), events, env.ticker(), damage);
@@ -144,10 +148,6 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
     return corruptionReporter;
   }
 
-  boolean verifiesAll() {
-    return verify == Verify.ALL;
-  }
-
   /** Implements {@link Checksums#work}. */
   public BackgroundChecksumUpdater updater() {
     return updater;
@@ -158,7 +158,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
     return subsystem.map(active ->
         new Status(
             active.coverage().coveredBytes(active.soleWriter().isInPeriod()),
-            verify,
+            Verify.ALL,
             corruptionReporter.corruptBlocksByDisk(),
             corruptionReporter.unresolved()));
   }
@@ -221,7 +221,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
     superblocks.setChecksumsPending(false);
     boolean isAlone = cluster.otherSlots().isEmpty();
     if (label.isPresent() && wereMaintained) {
-      verify = verifyOf(label.get());
+
       ChecksumSubsystem active = createSubsystem(label.get().area());
       boolean decides =
           label.get().kind() == ChecksumKind.UNDECIDED && isAlone && !access.isReadOnly();
@@ -283,6 +283,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
    */
   private String recomputeIfPossible(Label label) throws IOException {
     String cause = "another program, or an earlier release, has used the array";
+    damage.doubtDamage();
     if (ChecksumStorage.readLabels(uuid, slots(), members.current()).size()
         < members.current().inSync().size()) {
       createSubsystem(label.area()).storage().writeLabel(Optional.empty());
@@ -291,7 +292,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
     try {
       checkSpace(label.area());
       cluster.keepsChecksums(true);
-      enable(label.area(), verifyOf(label));
+      enable(label.area());
       return "checksums are being recomputed, because " + cause;
     } catch (ArrayException e) {
       return "checksums are off, because %s and they cannot be recomputed: %s; %s"
@@ -304,31 +305,11 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   }
 
   /** Implements {@link Checksums#turnOn}. */
-  public void turnOn(Verify reads) throws IOException {
-    turnOn(reads, MAX_VALUES_PER_PAGE);
-  }
-
-  /** Implements {@link Checksums#turnOn}. */
-  public void turnOn(Verify reads, int valuesPerPage) throws IOException {
+  public void turnOn(int valuesPerPage) throws IOException {
     runExclusively(() -> {
       checkCanEnable(valuesPerPage);
-      if (subsystem.isPresent()) {
-        ChecksumSubsystem active = subsystem.get();
-        cluster.changeChecksums(
-            0,
-            () -> {
-              active
-                  .storage()
-                  .writeLabel(
-                      Optional.of(
-                          new Label(active.area(), reads == Verify.ALL, latestKind(active))));
-              verify = reads;
-              if (cluster.isShared()) {
-                members.change(set -> set); // The other nodes read the label during a change.
-              }
-            });
-      } else {
-        enableOnAllNodes(new ChecksumArea(arrayBytes(), slots(), valuesPerPage), reads);
+      if (subsystem.isEmpty()) {
+        enableOnAllNodes(new ChecksumArea(arrayBytes(), slots(), valuesPerPage));
       }
     });
     updater.wake();
@@ -386,21 +367,20 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
    * marks durable, and only then enables checksums in the superblocks. The order matters because,
    * once checksums are enabled, any page without a mark is trusted.
    */
-  private void enableOnAllNodes(ChecksumArea area, Verify reads) throws IOException {
-    cluster.changeChecksums(area.end() / SectorRange.SECTOR_BYTES, () -> enable(area, reads));
+  private void enableOnAllNodes(ChecksumArea area) throws IOException {
+    cluster.changeChecksums(area.end() / SectorRange.SECTOR_BYTES, () -> enable(area));
   }
 
-  private void enable(ChecksumArea area, Verify reads) throws IOException {
+  private void enable(ChecksumArea area) throws IOException {
     damage.refresh(); // Sectors that are known to be damaged must not get new checksums.
+
     ChecksumSubsystem active = createSubsystem(area);
     active.table().advanceKind(cluster.checksumSupport().kindOfNewChecksums());
     active.table().markUnknown(SectorRange.coveringBytes(0, area.arrayBytes()));
     active.writer().clearAdoptedMarks(otherSlots());
-    active
-        .storage()
-        .writeLabel(Optional.of(new Label(area, reads == Verify.ALL, active.table().kind())));
+    active.storage().writeLabel(Optional.of(new Label(area, true, active.table().kind())));
     try (var _ = rangeLock.acquire(WHOLE_ARRAY)) {
-      verify = reads;
+
       subsystem = Optional.of(active);
     }
     superblocks.setChecksumArea(Optional.of(area));
@@ -412,7 +392,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
     labelLock.lock();
     try {
       ChecksumKind latest = latestKind(active).atLeast(next);
-      active.storage().writeLabel(Optional.of(new Label(active.area(), verifiesAll(), latest)));
+      active.storage().writeLabel(Optional.of(new Label(active.area(), true, latest)));
       active.soleWriter().advanceKind(latest);
     } finally {
       labelLock.unlock();
@@ -524,7 +504,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
             writes,
             uuid,
             cluster.slot(),
-            new Label(next, verifiesAll(), latestKind(active)));
+            new Label(next, true, latestKind(active)));
     active.writer().setFrozen(true);
     try (Closeable _ = () -> restoreErasedArea(active, before)) {
       move.copyPages();
@@ -567,14 +547,16 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
 
     ChecksumArea before = subsystem.orElseThrow().area();
     superblocks.setChecksumsPending(true);
+    isShrinking = true;
     try {
       turnOff();
       // If both steps fail, the exception from the resize is thrown, and the exception from turnOn
       // is suppressed.
-      try (Closeable _ = () -> turnOn(verify, before.valuesPerPage())) {
+      try (Closeable _ = () -> turnOn(before.valuesPerPage())) {
         resize.run();
       }
     } finally {
+      isShrinking = false;
       superblocks.setChecksumsPending(false);
     }
   }
@@ -610,10 +592,6 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
           "the checksums depend on this bitmap; run mirrorctl grow %s --checksums off first"
               .formatted(access.name()));
     }
-  }
-
-  private static Verify verifyOf(Label label) {
-    return label.verifiesAll() ? Verify.ALL : Verify.CACHED;
   }
 
   @Override
@@ -664,7 +642,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
               .runUrgentRead(() -> ChecksumStorage.readLabels(uuid, slots(), next))
               .stream()
               .findFirst();
-      label.ifPresent(one -> verify = verifyOf(one));
+
       if (subsystem.isEmpty()) {
         beginMarking(
             label

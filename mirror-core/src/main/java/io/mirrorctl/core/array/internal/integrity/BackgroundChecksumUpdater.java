@@ -57,6 +57,9 @@ public final class BackgroundChecksumUpdater {
    */
   private static final int AGING_TICKS = 12;
 
+  /** The number of timer ticks after which unused pages leave the caches, at the earliest. */
+  private static final int CACHE_TICKS = 30;
+
   /** The number of computed pages that are stored together while memory is short. */
   private static final int SMALL_BATCH_PAGES = 32;
 
@@ -323,6 +326,10 @@ public final class BackgroundChecksumUpdater {
     }
     if (++ticks % AGING_TICKS == 0) {
       subsystem.table().age();
+    }
+    if (ticks % CACHE_TICKS == 0) {
+      subsystem.table().evictUnused();
+      subsystem.clusteredVerifier().evictUnused();
     }
     if (cluster.isShared()) {
       subsystem.coverage().pollMarks();

@@ -10,9 +10,9 @@ import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockChecksums;
 import io.mirrorctl.core.checksum.ChecksumTable;
-import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.BitmapGeometry;
+import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.ChecksumCodec.Page;
 import java.io.IOException;
 import java.util.BitSet;
@@ -36,6 +36,19 @@ import java.util.stream.LongStream;
  * this node has acquired the permit.
  */
 public final class ChecksumLookup {
+  /** The number of pages that are read together if they will probably be needed. */
+  static final int READ_AHEAD_PAGES = 16;
+
+  /** Adjacent checksum pages. */
+  record Pages(int first, int count) {
+    /** Returns the pages of a range, which read-ahead extends to aligned groups. */
+    static Pages of(ChecksumArea area, SectorRange range, boolean readsAhead) {
+      int group = readsAhead ? READ_AHEAD_PAGES : 1;
+      int first = area.firstPage(range) / group * group;
+      int end = Math.min(area.pages(), Math.ceilDiv(area.endPage(range), group) * group);
+      return new Pages(first, Math.max(0, end - first));
+    }
+  }
 
   private final MemberSetManager members;
   private final MemberWriteDispatcher writes;
@@ -46,7 +59,6 @@ public final class ChecksumLookup {
   private final ChecksumStorage storage;
   private final Lock pageReadLock;
 
-  private final ChecksumPageReadThrottle throttle;
   private final PeerWrittenBlockFinder peers;
 
   /**
@@ -59,7 +71,6 @@ public final class ChecksumLookup {
       MemberWriteDispatcher writes,
       WriteIntentBitmap bitmap,
       ClusterPort cluster,
-      Env env,
       ChecksumTable table,
       ChecksumStorage storage,
       Lock pageReadLock) {
@@ -72,7 +83,7 @@ public final class ChecksumLookup {
     this.table = table;
     this.storage = storage;
     this.pageReadLock = pageReadLock;
-    this.throttle = new ChecksumPageReadThrottle(env.ticker());
+
     this.peers = new PeerWrittenBlockFinder(cluster, bitmap, storage);
   }
 
@@ -82,14 +93,6 @@ public final class ChecksumLookup {
    */
   Optional<BlockChecksums> cached(SectorRange range) {
     return table.cached(range).map(values -> retainValid(range, values));
-  }
-
-  /**
-   * Returns whether the checksum pages that a client's read needs can currently be loaded at little
-   * cost. Does not block.
-   */
-  boolean isCheapToLoad(SectorRange range) {
-    return shouldReadAhead(range) || throttle.allowsRead();
   }
 
   private boolean shouldReadAhead(SectorRange range) {
@@ -113,16 +116,9 @@ public final class ChecksumLookup {
     if (cached.isPresent()) {
       return cached.get();
     }
-    long startNanos = throttle.begin();
-    Map<Integer, Page> pages =
-        read(
-            range,
-            shouldReadAhead(range) ? ChecksumPageReadThrottle.READ_AHEAD_PAGES : 1,
-            forClient);
+    Map<Integer, Page> pages = read(range, shouldReadAhead(range), forClient);
     pages.replaceAll(table::cacheIfAbsent);
-    BlockChecksums values = retainValid(range, table.valuesOf(range, pages));
-    throttle.end(startNanos);
-    return values;
+    return retainValid(range, table.valuesOf(range, pages));
   }
 
   /**
@@ -138,7 +134,7 @@ public final class ChecksumLookup {
 
     pageReadLock.lock();
     try {
-      Map<Integer, Page> pages = read(range, 1, false);
+      Map<Integer, Page> pages = read(range, false, false);
       pages.forEach(table::cache);
       BlockChecksums values = retainValid(range, table.valuesOf(range, pages));
       written.forEach(values::clear);
@@ -172,7 +168,7 @@ public final class ChecksumLookup {
     BlockChecksums values;
     pageReadLock.lock();
     try {
-      values = retainValid(range, table.valuesOf(range, read(range, 1, false)));
+      values = retainValid(range, table.valuesOf(range, read(range, false, false)));
     } finally {
       pageReadLock.unlock();
     }
@@ -200,13 +196,12 @@ public final class ChecksumLookup {
     return written;
   }
 
-  private Map<Integer, Page> read(SectorRange range, int minPages, boolean skipSlowMembers)
+  private Map<Integer, Page> read(SectorRange range, boolean readsAhead, boolean skipSlowMembers)
       throws IOException {
-    int first = table.area().firstPage(range);
-    int end =
-        Math.min(table.area().pages(), Math.max(table.area().endPage(range), first + minPages));
+    Pages wanted = Pages.of(table.area(), range, readsAhead);
+    int end = wanted.first + wanted.count;
     Map<Integer, Page> pages = new TreeMap<>();
-    for (int page = first; page < end; ) {
+    for (int page = wanted.first; page < end; ) {
       int count = Math.min(ChecksumStorage.MAX_BLOCKS, end - page);
       for (ChecksumStorage.StoredPage found : storage.readPages(page, count, skipSlowMembers)) {
         pages.put(page, found.newest());

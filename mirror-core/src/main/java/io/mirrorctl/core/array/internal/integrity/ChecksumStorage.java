@@ -149,9 +149,7 @@ final class ChecksumStorage {
 
   /**
    * Returns the label that an interrupted grow has zeroed, or empty if no in-sync member has zeroes
-   * in the place of its label. The settings come from the label that the grow had written for the
-   * new size, if the members have exactly that size. The reads bypass the {@link
-   * MemberIoQuiesceGate}.
+   * in the place of its label. The reads bypass the {@link MemberIoQuiesceGate}.
    */
   static Optional<Label> recreateErasedLabel(UUID uuid, int slots, MemberSet set) {
     long bytes = set.sizeSectors() * SectorRange.SECTOR_BYTES;
@@ -165,13 +163,7 @@ final class ChecksumStorage {
               - leg.member().superblock().dataOffset() * SectorRange.SECTOR_BYTES;
       if (room >= area.end()
           && readLabelBlock(leg, bytes).filter(BlankDiskScanner::isZero).isPresent()) {
-        long grown = ChecksumArea.maxArrayBytes(room, slots, MAX_VALUES_PER_PAGE);
-        boolean verifiesAll =
-            readLabelBlock(leg, grown)
-                .flatMap(block -> ChecksumCodec.decodeLabel(block, uuid, grown, slots))
-                .filter(Label::verifiesAll)
-                .isPresent();
-        return Optional.of(new Label(area, verifiesAll, ChecksumKind.UNDECIDED));
+        return Optional.of(new Label(area, true, ChecksumKind.UNDECIDED));
       }
     }
     return Optional.empty();
@@ -204,8 +196,9 @@ final class ChecksumStorage {
    * The newest copy of a checksum page on the members.
    *
    * @param isDamaged whether some member lacks that copy
+   * @param readableCopiesDiffer whether such a member has other data, rather than a read error
    */
-  record StoredPage(Page newest, boolean isDamaged) {}
+  record StoredPage(Page newest, boolean isDamaged, boolean readableCopiesDiffer) {}
 
   /** Reads at most {@link #MAX_BLOCKS} pages. */
   List<StoredPage> readPages(int first, int count) throws IOException {
@@ -248,7 +241,10 @@ final class ChecksumStorage {
                 copy.flatMap(block -> ChecksumCodec.decodePage(block, uuid, index)).stream())
             .max(Comparator.comparingLong(Page::number))
             .orElseGet(() -> mayBeOmitted(index, copies) ? Page.OMITTED : Page.EMPTY);
-    return new StoredPage(newest, !areEqual);
+    return new StoredPage(
+        newest,
+        !areEqual,
+        !areEqual && copies.stream().flatMap(Optional::stream).distinct().count() > 1);
   }
 
   private boolean mayBeOmitted(int index, List<Optional<ByteBuffer>> copies) {

@@ -1,6 +1,5 @@
 package io.mirrorctl.core.array.internal.integrity;
 
-import com.google.common.base.Ticker;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.internal.integrity.ChecksumVerifier.CorruptionReporter;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
@@ -23,16 +22,11 @@ import java.util.concurrent.locks.ReentrantReadWriteLock;
  * are turned on.
  */
 public final class ChecksumSubsystemFactory {
-  /**
-   * The size of each of the two budgets that all arrays of the process share: 64 MiB or one
-   * sixteenth of the maximum heap size, whichever is smaller. With the maximum budget, the caches
-   * cover 67 GB of data.
-   */
-  private static final long BUDGET_BYTES =
-      Math.min(64 << 20, Runtime.getRuntime().maxMemory() / 16);
-
-  private static final MemoryBudget UNSTORED_CHECKSUMS = new MemoryBudget(BUDGET_BYTES);
-  private static final MemoryBudget CACHED_PAGES = new MemoryBudget(BUDGET_BYTES);
+  // All arrays of the process share both budgets. A MiB of pages covers almost a GiB of data.
+  private static final long CACHE_BYTES = Runtime.getRuntime().maxMemory() / 8;
+  private static final MemoryBudget CACHED_PAGES = new MemoryBudget(CACHE_BYTES);
+  private static final MemoryBudget UNSTORED_CHECKSUMS =
+      new MemoryBudget(Runtime.getRuntime().maxMemory() / 16);
 
   private final ArrayAccessMode access;
   private final UUID uuid;
@@ -75,16 +69,16 @@ public final class ChecksumSubsystemFactory {
   ChecksumSubsystem create(ChecksumArea area, CorruptionReporter corruptionReporter) {
     // A shared array uses most of the cache budget for read hints. The rest caches pages while this
     // node holds the permit to copy data.
-    long cacheBytes = cluster.isShared() ? BUDGET_BYTES / 16 : BUDGET_BYTES;
-    Ticker ticker = env.ticker();
-    var readCache = new ReadChecksumCache(area.valuesPerPage(), CACHED_PAGES, ticker);
+    long cacheBytes = cluster.isShared() ? Math.min(4 << 20, CACHE_BYTES / 16) : CACHE_BYTES;
     var table = new ChecksumTable(area, UNSTORED_CHECKSUMS, CACHED_PAGES, cacheBytes);
+    var readCache = new ReadChecksumCache(table::area, CACHED_PAGES, env.ticker());
     var storage =
         new ChecksumStorage(uuid, members, gate, writes, bitmap, identityMonitor, env, table::area);
     var pageLock = new ReentrantReadWriteLock();
     var lookup =
-        new ChecksumLookup(
-            members, writes, bitmap, cluster, env, table, storage, pageLock.readLock());
+        new ChecksumLookup(members, writes, bitmap, cluster, table, storage, pageLock.readLock());
+    var soleWriter = new SoleWriterChecksums(table, readCache, lookup, bitmap);
+    readCache.keepFreshWhile(soleWriter::isOnlyWriterOf);
     return new ChecksumSubsystem(
         table,
         storage,
@@ -105,11 +99,11 @@ public final class ChecksumSubsystemFactory {
         new ClusteredReadVerifier(
             table,
             storage,
+            lookup,
             readCache,
-            new LocklessMirrorComparison(members, gate, env.io()),
-            new ChecksumPageReadThrottle(ticker)),
+            new LocklessMirrorComparison(members, gate, env.io())),
         new ChecksumVerifier(
             access, members, gate, writes, bitmap, cluster, copyReader, lookup, corruptionReporter),
-        new SoleWriterChecksums(table, readCache, lookup, bitmap));
+        soleWriter);
   }
 }

@@ -16,8 +16,6 @@ import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
 import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
 import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
-import io.mirrorctl.core.block.DeviceException;
-import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockChecksums;
 import io.mirrorctl.core.checksum.ChecksumFunction;
@@ -26,6 +24,7 @@ import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.ChecksumKind;
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -46,9 +45,7 @@ import java.util.function.Predicate;
  *
  * <ul>
  *   <li>If one member's copy matches the checksum, the other copies are rewritten from that member.
- *   <li>If no copy matches and all readable copies are equal, the checksum itself might be wrong.
- *       Clients receive the data, and the block is reported as damaged.
- *   <li>If no copy matches and the copies differ, clients receive an error.
+ *   <li>If no copy matches, the block is durably listed as damaged, and clients cannot read it.
  * </ul>
  *
  * <p>When no copy matches, the checksum is kept, because an offline member might hold the correct
@@ -109,15 +106,6 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
   /** Reads a range of at most {@code ReadBalancingStrategy.UNIT_BYTES} from all in-sync members. */
   MemberRangeBuffers read(SectorRange range) throws IOException {
     return reader.read(range, false);
-  }
-
-  /** Verifies and repairs a range of at most {@code ReadBalancingStrategy.UNIT_BYTES}. */
-  void repair(SectorRange range) throws IOException {
-    try (MemberRangeBuffers copies = read(range)) {
-      if (!copies.mismatches(lookup.expected(range)).isEmpty()) {
-        repair(copies, evaluate(copies));
-      }
-    }
   }
 
   /**
@@ -231,11 +219,11 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
       return true;
     }
     Optional<ByteBuffer> correct = findCorrectCopy(block, copies, checksum);
-    correct.ifPresentOrElse(
-        copy -> ChecksumBlockSectorConverter.copyOverlap(range.startBytes(), copy, offset, data),
-        () ->
-            corruptionReporter.damage.compared(
-                BadBlockLog.EMPTY, BadBlockLog.EMPTY, BadBlockLog.of(range), BadBlockLog.EMPTY));
+    if (correct.isPresent()) {
+      ChecksumBlockSectorConverter.copyOverlap(range.startBytes(), correct.get(), offset, data);
+    } else {
+      corruptionReporter.damage.found(BadBlockLog.of(range));
+    }
     return correct.isPresent();
   }
 
@@ -243,7 +231,7 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
    * Updates the damage log for a range. A block is listed if its copies still differ or if none of
    * them matches its checksum.
    */
-  public void recordDamage(MemberRangeBuffers copies, BlockChecksums values) {
+  public void recordDamage(MemberRangeBuffers copies, BlockChecksums values) throws IOException {
     SectorRange range = copies.range();
     SortedMap<Long, List<MirrorLeg>> wrong = copies.mismatches(values);
     int count = copies.images().size();
@@ -266,11 +254,13 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
     corruptionReporter.damage.compared(
         BadBlockLog.of(range),
         ChecksumBlockSectorConverter.sectorsWhere(
-            range,
-            block ->
-                values.get(block) != BlockChecksums.NONE && !copies.isAmbiguous(block, values)),
-        damaged,
+                range,
+                block ->
+                    values.get(block) != BlockChecksums.NONE && !copies.isAmbiguous(block, values))
+            .without(damaged),
+        BadBlockLog.EMPTY,
         differing.without(damaged));
+    corruptionReporter.damage.found(damaged);
   }
 
   /**
@@ -319,44 +309,51 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
   }
 
   /**
-   * Copies the correct data into a client's buffer, for all blocks that have a checksum.
+   * The result of {@link #correct}.
    *
-   * @param blocks a range of whole blocks, at most one read unit long, that the buffer covers fully
-   *     or in part
-   * @param offset the array offset that corresponds to the buffer's position
-   * @throws DeviceException if the members differ and none matches the checksum
+   * @param values the valid checksums
+   * @param damaged the sectors that no client may receive
    */
-  void correct(SectorRange blocks, long offset, ByteBuffer into) throws IOException {
+  record Verdict(BlockChecksums values, BadBlockLog damaged) {}
+
+  /**
+   * Repairs blocks, and copies their correct data into a client's buffer. A valid checksum decides
+   * whether a block is damaged. Without one, the {@link DamageLog} does.
+   *
+   * @param blocks a range of whole blocks, at most one read unit long
+   * @param offset the array offset that corresponds to the buffer's position
+   */
+  Verdict correct(SectorRange blocks, long offset, ByteBuffer into) throws IOException {
+    BlockChecksums valid = BlockChecksums.none(blocks);
+    List<SectorRange> unproven = new ArrayList<>();
     for (SectorRange part : members.current().splitAtBadBlocks(BadBlockLog.of(blocks))) {
       try (MemberRangeBuffers copies = reader.read(part, false)) {
+        if (copies.images().isEmpty()) {
+          continue;
+        }
         Evaluation evaluation = evaluate(copies);
         repair(copies, evaluation);
-        long end = (part.startBytes() + part.lengthBytes()) / BLOCK_BYTES;
-        for (long block = Math.ceilDiv(part.startBytes(), BLOCK_BYTES); block < end; block++) {
-          if (evaluation.values().get(block) != BlockChecksums.NONE && !copies.images().isEmpty()) {
-            copyToClient(copies, block, offset, into);
+        MirrorLeg first = copies.preferredOrFirst(Optional.empty());
+        for (long block : ChecksumBlockSectorConverter.blocksWithin(part)) {
+          int value = evaluation.values().get(block);
+          valid.set(block, value);
+          ByteBuffer data = copies.blocks(first, block, 1);
+          // A member whose failure is not recorded yet may still be the source of a resync.
+          boolean isCorrect =
+              copies.areEqualAt(block)
+                  && (value == BlockChecksums.NONE
+                      ? !members.hasPendingFailures()
+                      : ChecksumFunction.matches(value, data));
+          if (isCorrect) {
+            ChecksumBlockSectorConverter.copyOverlap(block * BLOCK_BYTES, data, offset, into);
+          } else if (value != BlockChecksums.NONE) {
+            unproven.add(ChecksumBlockSectorConverter.sectorsOf(block));
           }
         }
       }
     }
-  }
-
-  /**
-   * Copies one block into a client's buffer. The members' copies of the block have already been
-   * repaired in memory. If the copies still differ after the repair, the checksum identifies none
-   * of them as correct.
-   */
-  private static void copyToClient(
-      MemberRangeBuffers copies, long block, long offset, ByteBuffer into) throws DeviceException {
-    long start = block * BLOCK_BYTES;
-    if (!copies.areEqualAt(block)) {
-      throw new DeviceException(
-          IoFailure.MEDIUM,
-          "sectors %s differ between the disks, and their checksum does not identify a correct copy"
-              .formatted(SectorRange.coveringBytes(start, BLOCK_BYTES)));
-    }
-    ByteBuffer correctData = copies.blocks(copies.images().keySet().iterator().next(), block, 1);
-    ChecksumBlockSectorConverter.copyOverlap(start, correctData, offset, into);
+    return new Verdict(
+        valid, BadBlockLog.of(unproven).union(corruptionReporter.damage.damagedIn(blocks)));
   }
 
   /**

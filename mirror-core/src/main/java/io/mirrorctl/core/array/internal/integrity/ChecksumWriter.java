@@ -36,8 +36,8 @@ import org.jspecify.annotations.Nullable;
  * <ul>
  *   <li>Writing to a chunk makes its checksum pages outdated. The chunk's bit in the write-intent
  *       bitmap stays set until those pages are durably marked as outdated.
- *   <li>A checksum page stays marked as outdated until it is durable on all members and has no new
- *       checksums pending in memory.
+ *   <li>A checksum page stays marked as outdated until it is durable on all members, has been read
+ *       back, and has no new checksums pending in memory.
  *   <li>Checksum pages are not changed while the array is degraded. A rebuild copies all checksum
  *       pages to the member that is being rebuilt.
  * </ul>
@@ -249,12 +249,45 @@ final class ChecksumWriter {
           && drafts.size() < MAX_PAGES_PER_FLUSH
           && env.ticker().read() - startNanos <= timeLimitNanos);
       writes.flushWritableMembers();
+      List<ChecksumTable.Draft> retained = readBack(drafts);
       if (mayStore() && epoch().equals(before)) {
-        drafts.forEach(table::markStored);
+        retained.forEach(table::markStored);
       }
       writeMarks();
     }
     return true;
+  }
+
+  /**
+   * Returns those of the flushed drafts that the members have retained. The old version of a page
+   * would make all blocks that were written since appear damaged.
+   */
+  private List<ChecksumTable.Draft> readBack(List<ChecksumTable.Draft> drafts) throws IOException {
+    List<ChecksumTable.Draft> retained = new ArrayList<>();
+    for (int from = 0, end; from < drafts.size(); from = end) {
+      int first = drafts.get(from).index();
+      end = from + 1;
+      while (end < drafts.size()
+          && drafts.get(end).index() - drafts.get(end - 1).index() < MERGE_DISTANCE_PAGES
+          && drafts.get(end).index() - first < ChecksumStorage.MAX_BLOCKS) {
+        end++;
+      }
+      List<ChecksumStorage.StoredPage> stored =
+          storage.readPages(first, drafts.get(end - 1).index() - first + 1);
+      for (ChecksumTable.Draft draft : drafts.subList(from, end)) {
+        ChecksumStorage.StoredPage found = stored.get(draft.index() - first);
+        if (!found.readableCopiesDiffer() && haveSameValues(found.newest(), draft.page())) {
+          retained.add(draft);
+        }
+      }
+    }
+    return retained;
+  }
+
+  private static boolean haveSameValues(Page one, Page other) {
+    return one.values().equals(other.values())
+        || IntStream.range(0, ChecksumArea.MAX_VALUES_PER_PAGE)
+            .allMatch(i -> one.value(i) == other.value(i));
   }
 
   private int nextPendingPage(int from, int end, IntPredicate pageFilter) {
@@ -323,10 +356,7 @@ final class ChecksumWriter {
    * be trusted. A write that keeps all values changes only the first sector, so it cannot tear.
    */
   private static boolean mayExposeOutdatedCopy(ChecksumStorage.StoredPage found, Page next) {
-    return found.isDamaged()
-        && !found.newest().isAbsent()
-        && IntStream.range(0, ChecksumArea.MAX_VALUES_PER_PAGE)
-            .anyMatch(i -> next.value(i) != found.newest().value(i));
+    return found.isDamaged() && !found.newest().isAbsent() && !haveSameValues(next, found.newest());
   }
 
   /**

@@ -3,12 +3,12 @@ package io.mirrorctl.core.array.internal.integrity;
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 
 import com.google.common.util.concurrent.Striped;
-import io.mirrorctl.core.array.internal.io.SectorAlignmentAdapter;
+import io.mirrorctl.core.array.internal.io.ReadBalancingStrategy;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockChecksums;
 import io.mirrorctl.core.checksum.ChecksumTable;
 import io.mirrorctl.core.checksum.ReadChecksumCache;
-import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.core.format.ChecksumCodec.Page;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.List;
@@ -19,13 +19,12 @@ import java.util.concurrent.locks.Lock;
  * Verifies reads from a shared array against its checksums. The verification has up to three steps:
  *
  * <ol>
- *   <li>The data is accepted if it matches the {@linkplain ReadChecksumCache cached checksum}, or
- *       if no checksum is cached.
- *   <li>Otherwise, the members' copies of the block are compared. If the copies are identical,
- *       another node has written the block and the cached checksum is merely outdated.
- *   <li>If the copies still differ in a second comparison, the block is <em>disputed</em>. A read
- *       takes cluster locks only when the copies of a block keep differing. The cluster locks stop
- *       all writes to the block until the {@link ChecksumVerifier} has determined the correct copy.
+ *   <li>The data is accepted if it matches this node's unstored checksum or the {@linkplain
+ *       ReadChecksumCache cached one}, or if the block has no checksum.
+ *   <li>Otherwise, the members' copies of the block are compared. Identical copies are accepted if
+ *       they match a newer checksum, or if another node has written there.
+ *   <li>Otherwise, the block is <em>disputed</em>. Cluster locks stop all writes to the block until
+ *       the {@link ChecksumVerifier} has determined the correct copy. Only that step fails a read.
  * </ol>
  *
  * <p>Offsets are in bytes from the start of the array. Data starts at each buffer's current
@@ -38,36 +37,51 @@ final class ClusteredReadVerifier {
 
   private final ChecksumTable table;
   private final ChecksumStorage storage;
+  private final ChecksumLookup lookup;
   private final ReadChecksumCache readCache;
   private final LocklessMirrorComparison comparison;
-  private final ChecksumPageReadThrottle throttle;
-  private final Striped<Lock> pageLocks = Striped.lock(64);
+  private final Striped<Lock> groupLocks = Striped.lock(64);
 
   ClusteredReadVerifier(
       ChecksumTable table,
       ChecksumStorage storage,
+      ChecksumLookup lookup,
       ReadChecksumCache readCache,
-      LocklessMirrorComparison comparison,
-      ChecksumPageReadThrottle throttle) {
+      LocklessMirrorComparison comparison) {
     this.table = table;
     this.storage = storage;
+    this.lookup = lookup;
     this.readCache = readCache;
     this.comparison = comparison;
-    this.throttle = throttle;
   }
 
-  /**
-   * Returns whether checksum pages have to be read before a range can be verified. This method does
-   * not block.
-   *
-   * @param verifyAll whether the range must be verified even if that requires additional disk reads
-   */
-  boolean needsPages(SectorRange range, boolean verifyAll) {
-    ChecksumArea area = table.area();
-    return (verifyAll || range.lengthBytes() >= BLOCK_BYTES)
-        && comparison.isPossible()
-        && !readCache.hasFreshPages(area.firstPage(range), area.endPage(range))
-        && (verifyAll || shouldReadAhead(range) || throttle.allowsRead());
+  /** Returns whether {@link #expected} would read checksum pages. This method does not block. */
+  boolean needsPages(SectorRange range) {
+    return !readCache.hasFreshPages(table.area().firstPage(range), table.area().endPage(range));
+  }
+
+  /** Returns the result of {@link #expected}, unless it needs I/O. */
+  Optional<BlockChecksums> cached(SectorRange range) {
+    return table
+        .withChanges(() -> readCache.freshChecksumsOf(range))
+        .map(values -> lookup.retainValid(range, values));
+  }
+
+  /** Returns the checksums that a range has unless another node has written it recently. */
+  BlockChecksums expected(SectorRange range) throws IOException {
+    Optional<BlockChecksums> cached = cached(range);
+    if (cached.isPresent()) {
+      return cached.get();
+    }
+    // Concurrent requests would all read the same pages.
+    Lock lock = groupLocks.get(table.area().firstPage(range) / ChecksumLookup.READ_AHEAD_PAGES);
+    lock.lock();
+    try {
+      cached = cached(range);
+      return cached.isPresent() ? cached.get() : load(range, shouldReadAhead(range));
+    } finally {
+      lock.unlock();
+    }
   }
 
   private boolean shouldReadAhead(SectorRange range) {
@@ -76,123 +90,133 @@ final class ClusteredReadVerifier {
         || readCache.hasFreshPages(first - 1, first);
   }
 
-  /** Reads the checksum pages of a range if {@link #needsPages} requires them. */
-  void readPagesIfNeeded(SectorRange range, boolean verifyAll) throws IOException {
-    if (!needsPages(range, verifyAll)) {
-      return;
-    }
-    // The concurrent requests of a sequential reader would all read the same pages.
-    Lock lock = pageLocks.get(table.area().endPage(range));
-    lock.lock();
-    try {
-      if (!readCache.hasFreshPages(table.area().firstPage(range), table.area().endPage(range))) {
-        readPages(range);
-      }
-    } finally {
-      lock.unlock();
-    }
-  }
-
-  private void readPages(SectorRange range) throws IOException {
-    ChecksumArea area = table.area();
-    int page = area.firstPage(range);
-    int limit =
-        Math.min(
-            area.pages(),
-            page + (shouldReadAhead(range) ? ChecksumPageReadThrottle.READ_AHEAD_PAGES : 1));
-    int end = area.endPage(range);
-    while (end < limit && !readCache.hasFreshPages(end, end + 1)) {
-      end++;
-    }
-    long startNanos = throttle.begin();
+  private BlockChecksums load(SectorRange range, boolean readsAhead) throws IOException {
+    ChecksumLookup.Pages wanted = ChecksumLookup.Pages.of(table.area(), range, readsAhead);
+    BlockChecksums unstored = withChanges(BlockChecksums.none(range));
     long evictions = readCache.evictions();
-    for (ChecksumStorage.StoredPage found : storage.readPages(page, end - page, true)) {
-      readCache.put(page++, found.newest(), evictions);
+    List<Page> pages =
+        storage.readPages(wanted.first(), wanted.count(), true).stream()
+            .map(ChecksumStorage.StoredPage::newest)
+            .toList();
+    BlockChecksums values = withChanges(readCache.put(wanted.first(), pages, evictions, range));
+    // A checksum that was stored during the read is neither in the table nor in these pages.
+    for (long block = values.firstBlock(); block < values.endBlock(); block++) {
+      if (values.get(block) == BlockChecksums.NONE) {
+        values.set(block, unstored.get(block));
+      }
     }
-    throttle.end(startNanos);
+    return lookup.retainValid(range, values);
+  }
+
+  private BlockChecksums withChanges(BlockChecksums stored) {
+    return table.withChanges(() -> Optional.of(stored)).orElseThrow();
   }
 
   /**
-   * Returns the blocks whose data does not match their cached checksums. This method does not
-   * block.
-   */
-  List<Long> findSuspectBlocks(long offset, ByteBuffer data) {
-    BlockChecksums expected =
-        readCache.checksumsOf(SectorRange.coveringBytes(offset, data.remaining()));
-    if (expected.isEmpty() || !comparison.isPossible()) {
-      return List.of();
-    }
-    List<Long> suspects = expected.mismatches(offset, data);
-    suspects.removeIf(table::mayBeWritten);
-    return suspects;
-  }
-
-  /**
-   * Checks data against the cached checksums, and compares the members if a block does not match.
-   * These checks are steps 1 and 2 in the class description. If all members hold the same data,
-   * that data replaces the mismatching data in the buffer. The data must not exceed {@code
+   * Performs steps 1 and 2 without a cluster lock. If the members hold data that step 2 accepts, it
+   * replaces the mismatching data in the buffer. The data must not exceed {@code
    * ReadBalancingStrategy.UNIT_BYTES}.
    *
-   * @param verifyAll whether to verify all blocks regardless of the I/O cost, including blocks that
-   *     the data covers only partly
-   * @return the disputed blocks, which must be verified under cluster locks (step 3), if any
+   * @return the blocks that remain unexplained, if any
    */
-  Optional<SectorRange> findDisputedRange(long offset, ByteBuffer data, boolean verifyAll)
-      throws IOException {
-    SectorRange blocks = SectorAlignmentAdapter.coveringBlocks(offset, data.remaining());
-    readPagesIfNeeded(SectorRange.coveringBytes(offset, data.remaining()), verifyAll);
-    boolean hasPartialBlocks =
-        verifyAll
-            && blocks.lengthBytes() > data.remaining()
-            && comparison.isPossible()
-            && !readCache.checksumsOf(blocks).isEmpty();
-    if (!hasPartialBlocks) {
-      List<Long> suspects = findSuspectBlocks(offset, data);
-      if (suspects.isEmpty()) {
-        return Optional.empty();
-      }
-      blocks =
-          SectorRange.coveringBytes(
-              suspects.getFirst() * BLOCK_BYTES,
-              (suspects.getLast() - suspects.getFirst() + 1) * BLOCK_BYTES);
+  Optional<SectorRange> findDisputedRange(long offset, ByteBuffer data) throws IOException {
+    List<Long> suspects =
+        expected(SectorRange.coveringBytes(offset, data.remaining())).mismatches(offset, data);
+    if (suspects.isEmpty()) {
+      return Optional.empty();
     }
-    for (int attempt = 0; attempt < MAX_COMPARISONS; attempt++) {
-      Optional<ByteBuffer> common = comparison.commonData(blocks);
-      if (common.isPresent()) {
-        findSuspectBlocks(blocks.startBytes(), common.get()).forEach(readCache::markOutdated);
-        copyOverlap(blocks.startBytes(), common.get(), offset, data);
-        return Optional.empty();
-      }
-    }
-    return Optional.of(blocks);
+    SectorRange blocks =
+        SectorRange.coveringBytes(
+            suspects.getFirst() * BLOCK_BYTES,
+            (suspects.getLast() - suspects.getFirst() + 1) * BLOCK_BYTES);
+    return compare(blocks, offset, data) ? Optional.empty() : Optional.of(blocks);
   }
 
   /**
-   * Temporarily stops verifying the given blocks if their copies still differ. Without this
-   * suspension, every read of such a block would take cluster locks to attempt another repair. This
-   * method is called after a repair attempt, while the cluster locks for the repair are still held.
+   * Returns whether the members' copies of a block may differ or fail their checksum. A partial
+   * write discards the checksum, so every copy must be verified before.
    */
-  void suspendVerificationIfUnresolved(SectorRange blocks) throws IOException {
-    if (comparison.commonData(blocks).isPresent()) {
-      return;
+  boolean isAnyCopyDisputed(SectorRange block) throws IOException {
+    return !expected(block).isEmpty()
+        && !compare(block, block.startBytes(), ByteBuffer.allocate(0));
+  }
+
+  /**
+   * Repeats step 2 for a single copy, after asking the other nodes which blocks they have written.
+   * This takes the token, but neither suspends writes nor interrupts a rebuild as step 3 does. The
+   * caller must hold no range lock.
+   *
+   * @return whether the dispute is settled
+   */
+  boolean askPeers(SectorRange blocks, long offset, ByteBuffer into) throws IOException {
+    if (comparison.hasSeveralCopies()) {
+      return false;
     }
-    for (long at = blocks.startBytes();
-        at < blocks.startBytes() + blocks.lengthBytes();
-        at += BLOCK_BYTES) {
-      if (comparison.commonData(SectorRange.coveringBytes(at, BLOCK_BYTES)).isEmpty()) {
-        readCache.suppress(at / BLOCK_BYTES);
+    // The reply also spares the queries for the neighboring blocks.
+    long start = blocks.startBytes() & -ReadBalancingStrategy.UNIT_BYTES;
+    SectorRange unit =
+        SectorRange.coveringBytes(start, ReadBalancingStrategy.UNIT_BYTES)
+            .intersection(SectorRange.coveringBytes(0, table.area().blocks() * BLOCK_BYTES));
+    for (SectorRange written : lookup.peers().findWrittenRanges(unit)) {
+      for (long block : ChecksumBlockSectorConverter.blocksWithin(written.intersection(unit))) {
+        readCache.ignore(block);
+      }
+    }
+    return compare(blocks, offset, into);
+  }
+
+  private boolean compare(SectorRange blocks, long offset, ByteBuffer into) throws IOException {
+    for (int attempt = 0; attempt < MAX_COMPARISONS; attempt++) {
+      Optional<LocklessMirrorComparison.Common> common = comparison.commonData(blocks);
+      if (common.isPresent()) {
+        boolean isAccepted = isExplained(blocks, common.get());
+        if (isAccepted) {
+          ChecksumBlockSectorConverter.copyOverlap(
+              blocks.startBytes(), common.get().data(), offset, into);
+        }
+        return isAccepted;
+      }
+    }
+    return false;
+  }
+
+  private boolean isExplained(SectorRange blocks, LocklessMirrorComparison.Common common)
+      throws IOException {
+    for (long block : expected(blocks).mismatches(blocks.startBytes(), common.data())) {
+      if (common.copies() < 2 || !hasPeerWrites(table.area().pageOf(block))) {
+        // A node stores its pages before it removes their marks, so the pages are read last.
+        return !load(blocks, false).contradicts(blocks.startBytes(), common.data());
+      }
+      readCache.ignore(block);
+    }
+    return true;
+  }
+
+  private boolean hasPeerWrites(int page) throws IOException {
+    if (readCache.hasPeerWrites(page)) {
+      return true;
+    }
+    boolean isCovered = lookup.peers().isCovered(table.area().rangeOf(page));
+    if (isCovered) {
+      readCache.recordPeerWrites(page);
+    }
+    return isCovered;
+  }
+
+  /**
+   * Adopts the result of step 3, so that the next read of a block without a valid checksum takes no
+   * cluster locks.
+   */
+  void ignoreInvalid(SectorRange blocks, BlockChecksums valid) {
+    for (long block : ChecksumBlockSectorConverter.blocksWithin(blocks)) {
+      if (valid.get(block) == BlockChecksums.NONE) {
+        readCache.ignore(block);
       }
     }
   }
 
-  private static void copyOverlap(
-      long fromOffset, ByteBuffer from, long intoOffset, ByteBuffer into) {
-    long start = Math.max(fromOffset, intoOffset);
-    long end = Math.min(fromOffset + from.remaining(), intoOffset + into.remaining());
-    into.put(
-        into.position() + (int) (start - intoOffset),
-        from,
-        (int) (start - fromOffset),
-        (int) (end - start));
+  /** Frees the cached pages that have not been used since the previous call. */
+  void evictUnused() {
+    readCache.evictUnused();
   }
 }

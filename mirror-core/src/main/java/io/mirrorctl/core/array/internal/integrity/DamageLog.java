@@ -1,5 +1,6 @@
 package io.mirrorctl.core.array.internal.integrity;
 
+import com.google.common.collect.Iterables;
 import com.google.common.collect.Range;
 import com.google.common.collect.RangeSet;
 import com.google.common.collect.TreeRangeSet;
@@ -28,6 +29,15 @@ import java.util.function.UnaryOperator;
  * <p>A change takes effect in memory immediately. The change is saved later, when it is applied to
  * the newest record on disk. Saving takes the cluster-wide token lock, so that nodes do not undo
  * each other's changes.
+ *
+ * <p>Clients cannot read damaged sectors, so that list is exact on every node (invariant I14):
+ *
+ * <ul>
+ *   <li>A node saves the damage that it has {@linkplain #found found} before it closes its resync
+ *       window. The other nodes read the record again before they use it for that range.
+ *   <li>A write to a damaged sector completes only after the shortened list is {@linkplain
+ *       #saveRewritten durable}.
+ * </ul>
  *
  * <p>Threading: any thread. The only blocking methods are {@link #close} and the methods that throw
  * {@link IOException}. A thread that needs both locks takes the cluster's token lock first and the
@@ -68,6 +78,18 @@ public final class DamageLog {
    * them quickly. A set is never modified after it has been assigned to this field.
    */
   private volatile RangeSet<Long> listed = TreeRangeSet.create();
+
+  /** The damaged sectors of {@link #current}, in the same form as {@link #listed}. */
+  private volatile RangeSet<Long> damaged = TreeRangeSet.create();
+
+  /** The damaged sectors that have been rewritten, but may still be listed on the members. */
+  private volatile BadBlockLog unsavedRewrites = BadBlockLog.EMPTY;
+
+  /**
+   * The resync windows that other nodes have closed since the record was last read. Changed only
+   * under this object's monitor, and replaced whenever a window closes.
+   */
+  private volatile BadBlockLog unreadWindows = BadBlockLog.EMPTY;
 
   DamageLog(
       DamageRecordStorage storage,
@@ -123,8 +145,80 @@ public final class DamageLog {
 
   /** Returns whether any part of the range is listed as damaged, differing or uncertain. */
   public boolean isListed(SectorRange range) {
-    RangeSet<Long> now = listed;
-    return !now.isEmpty() && now.intersects(Range.closedOpen(range.start(), range.end()));
+    return intersects(listed, range);
+  }
+
+  private static boolean intersects(RangeSet<Long> sectors, SectorRange range) {
+    return !sectors.isEmpty() && sectors.intersects(Range.closedOpen(range.start(), range.end()));
+  }
+
+  private static boolean overlaps(BadBlockLog sectors, SectorRange range) {
+    return !sectors.isEmpty() && sectors.overlaps(range);
+  }
+
+  /** Returns whether this node or the record on the members may list part of a range as damaged. */
+  boolean mayBeDamaged(SectorRange range) {
+    // Each of these sets is updated before the one that is checked before it.
+    return overlaps(unreadWindows, range)
+        || intersects(damaged, range)
+        || overlaps(unsavedRewrites, range);
+  }
+
+  /** Returns the sectors of a range that this node lists as damaged. */
+  BadBlockLog damagedIn(SectorRange range) {
+    return intersects(damaged, range)
+        ? findings().damaged().intersection(BadBlockLog.of(range))
+        : BadBlockLog.EMPTY;
+  }
+
+  /** Returns whether part of a range is listed as damaged, by this node or by another one. */
+  boolean isDamaged(SectorRange range) throws IOException {
+    if (overlaps(unreadWindows, range)) {
+      refresh();
+    }
+    return !damagedIn(range).isEmpty();
+  }
+
+  /**
+   * Durably lists sectors as damaged. On a shared array, the caller holds a resync window for them.
+   */
+  void found(BadBlockLog sectors) throws IOException {
+    if (sectors.isEmpty()) {
+      return;
+    }
+    refreshBeforeListing(sectors);
+    compared(BadBlockLog.EMPTY, BadBlockLog.EMPTY, sectors, BadBlockLog.EMPTY);
+    save();
+  }
+
+  /**
+   * Durably removes sectors from the damaged list, after they have been {@link #rewritten}. The
+   * caller must hold no range lock, for which the holder of the token might be waiting.
+   */
+  void saveRewritten(SectorRange range) throws IOException {
+    if (!mayBeDamaged(range)) {
+      return;
+    }
+    if (isDamaged(range)) {
+      unlist(range);
+    }
+    if (overlaps(unsavedRewrites, range)) {
+      save();
+    } else {
+      saveInBackground();
+    }
+  }
+
+  /**
+   * Durably moves all damaged sectors to the uncertain list, because a program that ignores the
+   * record may have overwritten them. The caller holds the cluster's token lock.
+   */
+  void doubtDamage() throws IOException {
+    refresh();
+    update(r -> r.withSectors(BadBlockLog.EMPTY, r.differing(), r.uncertain().union(r.damaged())));
+    if (needsSaving()) {
+      write();
+    }
   }
 
   /**
@@ -143,10 +237,20 @@ public final class DamageLog {
   public void windowsChanged(List<SectorRange> before, List<SectorRange> after) {
     if (!scope.get().isEmpty()) {
       recentWrites.onWindowsChanged(before, after);
+      recordClosed(before);
     }
   }
 
-  private void unlist(SectorRange range) {
+  private synchronized void recordClosed(List<SectorRange> windows) {
+    if (!windows.isEmpty()) {
+      unreadWindows = BadBlockLog.of(Iterables.concat(unreadWindows.ranges(), windows));
+    }
+  }
+
+  private synchronized void unlist(SectorRange range) {
+    if (intersects(damaged, range)) {
+      unsavedRewrites = unsavedRewrites.union(BadBlockLog.of(range));
+    }
     update(r -> r.without(range));
   }
 
@@ -172,9 +276,17 @@ public final class DamageLog {
    * This method must be called before the differing copies are overwritten.
    */
   public void uncertain(BadBlockLog sectors) throws IOException {
+    refreshBeforeListing(sectors);
     sectors.ranges().forEach(recentWrites::onCheckStarted);
     update(r -> r.withSectors(r.damaged(), r.differing(), r.uncertain().union(sectors)));
     save();
+  }
+
+  /** Another node may have removed an entry that would make the new one appear redundant. */
+  private void refreshBeforeListing(BadBlockLog sectors) throws IOException {
+    if (cluster.isShared() && sectors.ranges().stream().anyMatch(this::isListed)) {
+      refresh();
+    }
   }
 
   void countWrongBlocks(UUID member, long blocks) {
@@ -197,25 +309,39 @@ public final class DamageLog {
   }
 
   private void publish(DamageRecord next) {
+    current = next;
+    listed = toSet(next.lists());
+    damaged = toSet(List.of(next.damaged()));
+  }
+
+  private static RangeSet<Long> toSet(List<BadBlockLog> lists) {
     RangeSet<Long> sectors = TreeRangeSet.create();
-    for (BadBlockLog list : next.lists()) {
+    for (BadBlockLog list : lists) {
       list.ranges().forEach(range -> sectors.add(Range.closedOpen(range.start(), range.end())));
     }
-    current = next;
-    listed = sectors;
+    return sectors;
   }
 
   /** Reads the record from the members, and applies this node's unsaved changes to it. */
   public void refresh() throws IOException {
     ioLock.lock();
     try {
+      BadBlockLog closedBefore = unreadWindows;
       Stored newest = storage.read();
       if (newest.sequence() > stored.sequence()) {
         stored = newest;
         rebase(newest.record());
       }
+      forgetWindows(closedBefore);
     } finally {
       ioLock.unlock();
+    }
+  }
+
+  @SuppressWarnings("ReferenceEquality") // A window that closes twice gives an equal set.
+  private synchronized void forgetWindows(BadBlockLog closedBefore) {
+    if (unreadWindows == closedBefore) {
+      unreadWindows = BadBlockLog.EMPTY;
     }
   }
 
@@ -276,6 +402,9 @@ public final class DamageLog {
       stored = next;
       synchronized (this) {
         unsaved.removeAll(included);
+        if (unsaved.isEmpty()) {
+          unsavedRewrites = BadBlockLog.EMPTY;
+        }
       }
     } finally {
       ioLock.unlock();

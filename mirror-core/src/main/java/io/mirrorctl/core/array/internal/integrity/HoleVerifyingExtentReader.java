@@ -20,7 +20,8 @@ import java.util.function.Supplier;
  * An extent reader that verifies holes before it reports them. A member that has lost data might
  * report a false hole, and a backup tool would skip that range. If the array has checksums, a hole
  * must therefore be confirmed by all other in-sync members or by the checksums. An unconfirmed hole
- * is reported as data, so that it is verified when a client reads it.
+ * is reported as data, so that it is verified when a client reads it. So is a hole with damaged
+ * sectors.
  *
  * <p>Threading: may be called from any thread that has not entered the {@link MemberIoQuiesceGate}.
  */
@@ -28,6 +29,7 @@ public record HoleVerifyingExtentReader(
     MemberSetManager members,
     MemberIoQuiesceGate gate,
     Supplier<Optional<ChecksumSubsystem>> checksums,
+    DamageLog damage,
     boolean isShared)
     implements AllocationMapReader {
   /**
@@ -73,7 +75,10 @@ public record HoleVerifyingExtentReader(
       }
     }
     // A member that has failed in the meantime confirms nothing.
-    return members.readable().equals(legs) ? common : 0;
+    return members.readable().equals(legs)
+            && !damage.isDamaged(SectorRange.coveringBytes(offset, common))
+        ? common
+        : 0;
   }
 
   private static boolean isSlow(MirrorLeg leg) {
@@ -84,6 +89,9 @@ public record HoleVerifyingExtentReader(
       ChecksumSubsystem subsystem, MirrorLeg reporter, long offset, long length)
       throws IOException {
     SectorRange range = SectorRange.coveringBytes(offset, length);
+    if (damage.isDamaged(range)) {
+      return false;
+    }
     List<MirrorLeg> others;
     gate.enter();
     try {

@@ -59,9 +59,7 @@ public record IntegrityLayer(
     repair.setVerifier(() -> checksums.subsystem().map(ChecksumSubsystem::verifier));
     metadata.storage().setPreFlushTask(checksums::writeMarks);
     return new IntegrityLayer(
-        checksums,
-        new ChecksumIoInterceptor(io.rangeLock(), context.cluster(), checksums),
-        copyReader);
+        checksums, new ChecksumIoInterceptor(context.cluster(), checksums), copyReader);
   }
 
   /** Creates the hooks that record and verify checksums for client requests. */
@@ -75,15 +73,18 @@ public record IntegrityLayer(
     boolean isShared = context.cluster().isShared();
     Supplier<Optional<ChecksumSubsystem>> unshared =
         isShared ? Optional::empty : checksums::subsystem;
+    var verifier = new ChecksumReadVerifier(io.rangeLock(), context.cluster(), checksums);
     var corruptionDetector =
-        new TransientCorruptionDetector(unshared, interceptor, checksums.corruptionReporter());
+        new TransientCorruptionDetector(unshared, verifier, checksums.corruptionReporter());
     return new IoLayer.Hooks(
         interceptor,
+        verifier,
         new OnDemandBlockReconciler(
             unshared, checksums.reconciler(), members, readSelector, io.rangeLock(), bitmap),
         corruptionDetector,
         new SoleWriterReadProof(checksums),
-        new HoleVerifyingExtentReader(members, membership.gate(), checksums::subsystem, isShared),
+        new HoleVerifyingExtentReader(
+            members, membership.gate(), checksums::subsystem, checksums.damage(), isShared),
         range -> {
           corruptionDetector.recordWrite(range);
           checksums.damage().rewritten(range);

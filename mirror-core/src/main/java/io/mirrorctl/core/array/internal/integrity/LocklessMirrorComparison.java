@@ -12,9 +12,9 @@ import java.util.Optional;
 import java.util.concurrent.Executor;
 
 /**
- * A comparison of the in-sync members' data that takes no lock. If the copies are equal, the data
- * is safe to return to a client. Differing copies do not prove corruption, because another node may
- * be in the middle of a write.
+ * A comparison of the in-sync members' data that takes no lock. If the copies are equal, no resync
+ * can change the data. Differing copies do not prove corruption, because another node may be in the
+ * middle of a write.
  *
  * <p>Threading: any thread that is not inside the {@link MemberIoQuiesceGate}.
  */
@@ -29,8 +29,10 @@ final class LocklessMirrorComparison {
     this.io = io;
   }
 
-  /** Returns whether there are at least two members to compare. */
-  boolean isPossible() {
+  /** The data that some number of copies have in common. */
+  record Common(ByteBuffer data, int copies) {}
+
+  boolean hasSeveralCopies() {
     return members.current().inSync().size() > 1;
   }
 
@@ -38,7 +40,7 @@ final class LocklessMirrorComparison {
    * Returns the data that all members hold. The result is empty if the copies differ or a member
    * cannot be read.
    */
-  Optional<ByteBuffer> commonData(SectorRange range) throws IOException {
+  Optional<Common> commonData(SectorRange range) throws IOException {
     gate.enter();
     try {
       List<MirrorLeg> legs =
@@ -59,7 +61,8 @@ final class LocklessMirrorComparison {
       return copies.stream()
           .findFirst()
           .filter(first ->
-              allRead && !members.hasPendingFailures() && copies.stream().allMatch(first::equals));
+              allRead && !members.hasPendingFailures() && copies.stream().allMatch(first::equals))
+          .map(data -> new Common(data, copies.size()));
     } finally {
       gate.exit();
     }

@@ -63,7 +63,9 @@ final class OmittedPages {
   }
 
   private static StoredPage emptyIfAbsent(StoredPage page) {
-    return page.newest().isAbsent() ? new StoredPage(Page.EMPTY, page.isDamaged()) : page;
+    return page.newest().isAbsent()
+        ? new StoredPage(Page.EMPTY, page.isDamaged(), page.readableCopiesDiffer())
+        : page;
   }
 
   /**

@@ -1,7 +1,5 @@
 package io.mirrorctl.core.array.internal.integrity;
 
-import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
-
 import io.mirrorctl.core.array.internal.io.ClientIoResyncHook;
 import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.array.internal.io.ReadBalancingStrategy;
@@ -12,30 +10,22 @@ import io.mirrorctl.core.array.internal.member.BadBlocks;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
-import io.mirrorctl.core.block.DeviceException;
-import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BadBlockLog;
 import java.io.IOException;
 import java.nio.ByteBuffer;
-import java.util.List;
 import java.util.Optional;
 import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
-import java.util.stream.LongStream;
 
 /**
  * A guard that keeps client requests consistent with a pending resync. The guard applies only to an
  * unshared array that has checksums.
  *
- * <ul>
- *   <li>A read must not return data that only some members hold, because a resync could later
- *       overwrite that data from any in-sync member (invariant I10). Each read therefore waits for
- *       overlapping writes. If the read covers blocks that still await a resync, it then resyncs
- *       those blocks.
- *   <li>Writing part of a block discards the block's checksum, so the guard verifies the block
- *       before the write.
- * </ul>
+ * <p>A read must not return data that only some members hold, because a resync could later
+ * overwrite that data from any in-sync member (invariant I10). Each read therefore waits for
+ * overlapping writes. If the read covers blocks that still await a resync, it then resyncs those
+ * blocks.
  *
  * <p>Threading: any thread. Only the methods that throw {@link IOException} can block.
  *
@@ -114,50 +104,5 @@ public record OnDemandBlockReconciler(
             .splitByMember(members.current(), range.startBytes(), range.lengthBytes(), 1, true)
             .getFirst()
             .leg());
-  }
-
-  /**
-   * Returns the blocks that a write covers only in part. A block is included only if its checksum
-   * is cached or cheap to load.
-   */
-  @Override
-  public List<SectorRange> partialBlocks(long offset, long length) {
-    ChecksumSubsystem subsystem = checksums.get().orElse(null);
-    if (subsystem == null || length == 0 || (offset | length) % BLOCK_BYTES == 0) {
-      return List.of();
-    }
-    return LongStream.of(offset, offset + length)
-        .filter(edge -> edge % BLOCK_BYTES != 0)
-        .map(edge -> edge / BLOCK_BYTES)
-        .filter(block -> block < subsystem.area().blocks())
-        .distinct()
-        .mapToObj(ChecksumBlockSectorConverter::sectorsOf)
-        .filter(block ->
-            subsystem
-                .lookup()
-                .cached(block)
-                .map(values -> !values.isEmpty())
-                .orElseGet(() -> subsystem.lookup().isCheapToLoad(block)))
-        .toList();
-  }
-
-  /**
-   * Verifies and repairs the {@link #partialBlocks} of a write. The caller must not hold a range
-   * lock.
-   */
-  @Override
-  public void verifyBeforeWrite(long offset, long length) throws IOException {
-    for (SectorRange block : partialBlocks(offset, length)) {
-      try (var _ = rangeLock.acquire(block)) {
-        Optional<ChecksumSubsystem> subsystem = checksums.get();
-        if (subsystem.isPresent()) {
-          subsystem.get().verifier().repair(block);
-        }
-      } catch (DeviceException e) {
-        if (e.failure() != IoFailure.MEDIUM) {
-          throw e;
-        } // Let the write proceed, because it may make the unreadable block readable again.
-      }
-    }
   }
 }

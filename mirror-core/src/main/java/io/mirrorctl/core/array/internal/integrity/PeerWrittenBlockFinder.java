@@ -38,10 +38,10 @@ final class PeerWrittenBlockFinder {
 
   /**
    * Returns the parts of the given range that other nodes may have written. The result may include
-   * extra blocks but never omits a written block. The caller must hold a resync window for the
-   * range. This method reads each slot's list of outdated checksum pages, and blocks takeovers
-   * while it does so. A concurrent takeover would move entries between slots, and the scan could
-   * miss those entries.
+   * extra blocks but never omits a written block, provided that the caller holds a resync window
+   * for the range. This method reads each slot's list of outdated checksum pages, and blocks
+   * takeovers while it does so. A concurrent takeover would move entries between slots, and the
+   * scan could miss those entries.
    */
   List<SectorRange> findWrittenRanges(SectorRange range) throws IOException {
     List<SectorRange> written = new ArrayList<>();
@@ -67,6 +67,20 @@ final class PeerWrittenBlockFinder {
       }
     }
     return pages;
+  }
+
+  /**
+   * Returns whether a bit or a mark of another slot covers part of a range. This method takes no
+   * lock, so it can miss those that a takeover is moving.
+   */
+  boolean isCovered(SectorRange range) throws IOException {
+    for (int slot = 0; slot < storage.area().slots(); slot++) {
+      if (slot != cluster.slot()
+          && !(dirtyIn(slot, range).isEmpty() && markedIn(slot, range).isEmpty())) {
+        return true;
+      }
+    }
+    return false;
   }
 
   private void collect(SectorRange range, List<SectorRange> written) throws IOException {

@@ -231,9 +231,17 @@ public final class SoleWriterChecksums {
     if (period == null || bitmap.hasUntrackedWrites(blocks)) {
       return Optional.empty();
     }
-    BlockChecksums values = table.withChanges(() -> storedChecksums(period, blocks));
-    return Optional.of(lookup.retainValid(blocks, values))
+    return table
+        .withChanges(() -> Optional.of(storedChecksums(period, blocks)))
+        .map(values -> lookup.retainValid(blocks, values))
         .filter(valid -> valid.isComplete() && period == current);
+  }
+
+  /** Returns whether no other node has written, or can write, the blocks of a stored page. */
+  boolean isOnlyWriterOf(int page) {
+    Period period = current;
+    PeerPages excluded = period == null ? null : period.excluded;
+    return excluded != null && excluded.area.equals(table.area()) && !excluded.pages.get(page);
   }
 
   private BlockChecksums storedChecksums(Period period, SectorRange blocks) {
@@ -242,7 +250,8 @@ public final class SoleWriterChecksums {
     if (excluded == null || !excluded.area.equals(area)) {
       return BlockChecksums.none(blocks);
     }
-    BlockChecksums stored = readCache.freshChecksumsOf(blocks);
+    BlockChecksums stored =
+        readCache.freshChecksumsOf(blocks).orElseGet(() -> BlockChecksums.none(blocks));
     for (int page = area.firstPage(blocks); page < area.endPage(blocks); page++) {
       if (excluded.pages.get(page)) {
         stored.clear(area.rangeOf(page));

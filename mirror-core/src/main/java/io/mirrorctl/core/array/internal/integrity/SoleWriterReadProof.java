@@ -16,7 +16,7 @@ record SoleWriterReadProof(ArrayChecksumManager checksums) implements IdenticalC
   @Override
   public boolean needsPreparation(SectorRange blocks) {
     return covering(blocks)
-        .filter(active -> active.clusteredVerifier().needsPages(blocks, checksums.verifiesAll()))
+        .filter(active -> active.clusteredVerifier().needsPages(blocks))
         .isPresent();
   }
 
@@ -24,7 +24,7 @@ record SoleWriterReadProof(ArrayChecksumManager checksums) implements IdenticalC
   public void prepare(SectorRange blocks) throws IOException {
     Optional<ChecksumSubsystem> active = covering(blocks);
     if (active.isPresent()) {
-      active.get().clusteredVerifier().readPagesIfNeeded(blocks, checksums.verifiesAll());
+      var _ = active.get().clusteredVerifier().expected(blocks);
     }
   }
 

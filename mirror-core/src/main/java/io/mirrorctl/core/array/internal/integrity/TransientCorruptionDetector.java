@@ -4,6 +4,7 @@ import io.mirrorctl.core.array.internal.io.ReadDataVerifier;
 import io.mirrorctl.core.array.internal.io.ReadMemberSelector;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockChecksums;
+import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.ChecksumKind;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -25,7 +26,7 @@ import java.util.function.Supplier;
  */
 public record TransientCorruptionDetector(
     Supplier<Optional<ChecksumSubsystem>> checksums,
-    ChecksumIoInterceptor interceptor,
+    ChecksumReadVerifier verifier,
     ChecksumVerifier.CorruptionReporter corruptionReporter)
     implements ReadDataVerifier {
   /** Records a completed write. The caller must still hold the write's range lock. */
@@ -45,11 +46,11 @@ public record TransientCorruptionDetector(
   }
 
   /**
-   * Calls {@link ChecksumIoInterceptor#verify}, and reports each block that was corrupted in
+   * Calls {@link ChecksumReadVerifier#verify}, and reports each block that was corrupted in
    * transit. The report names the member that served the read.
    */
   @Override
-  public void verify(
+  public BadBlockLog verify(
       long offset,
       ByteBuffer data,
       boolean rangeHeld,
@@ -57,17 +58,15 @@ public record TransientCorruptionDetector(
       long stamp)
       throws IOException {
     if (checksums.get().isEmpty()) {
-      interceptor.verify(offset, data, rangeHeld);
-      return;
+      return verifier.verify(offset, data, rangeHeld);
     }
-    if (!interceptor.needsIoToVerify(offset, data.remaining())
-        && interceptor.passesQuickCheck(offset, data)) {
-      return;
+    if (verifier.passesQuickCheck(offset, data)) {
+      return BadBlockLog.EMPTY;
     }
     BlockChecksums first = BlockChecksums.of(ChecksumKind.COMBINED, offset, data);
-    interceptor.verify(offset, data, rangeHeld);
+    BadBlockLog damaged = verifier.verify(offset, data, rangeHeld);
     if (stamp(SectorRange.coveringBytes(offset, data.remaining())) != stamp) {
-      return;
+      return damaged;
     }
     BlockChecksums verified = BlockChecksums.of(ChecksumKind.COMBINED, offset, data);
     for (ReadMemberSelector.Part part : sources) {
@@ -77,5 +76,6 @@ public record TransientCorruptionDetector(
           .ranges()
           .forEach(run -> corruptionReporter.recordMisread(part.leg().member(), run));
     }
+    return damaged;
   }
 }

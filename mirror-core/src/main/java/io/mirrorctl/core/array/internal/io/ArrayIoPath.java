@@ -9,6 +9,7 @@ import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.ClientLivenessCheck;
 import io.mirrorctl.core.block.DeviceException;
@@ -16,6 +17,7 @@ import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.format.BadBlockLog;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.nio.ByteBuffer;
@@ -52,6 +54,7 @@ public final class ArrayIoPath {
   private final MemberWriteDispatcher writes;
   private final ReadRepair repair;
   private final DataIntegrityHook integrityHook;
+  private final ReadIntegrityHook readIntegrity;
   private final ReadMemberSelector readSelector;
   private final LocalMemberReader localReader;
   private final ClientIoResyncHook resyncHook;
@@ -82,6 +85,7 @@ public final class ArrayIoPath {
       LocalMemberReader localReader,
       ReadRepair repair,
       DataIntegrityHook integrityHook,
+      ReadIntegrityHook readIntegrity,
       ClientIoResyncHook resyncHook,
       ReadDataVerifier readVerifier,
       AllocationMapReader extents) {
@@ -96,6 +100,7 @@ public final class ArrayIoPath {
     this.localReader = localReader;
     this.repair = repair;
     this.integrityHook = integrityHook;
+    this.readIntegrity = readIntegrity;
     this.resyncHook = resyncHook;
     this.readVerifier = readVerifier;
     this.extents = extents;
@@ -137,8 +142,12 @@ public final class ArrayIoPath {
     return repair;
   }
 
-  public DataIntegrityHook integrityHook() {
+  DataIntegrityHook integrityHook() {
     return integrityHook;
+  }
+
+  public ReadIntegrityHook readIntegrity() {
+    return readIntegrity;
   }
 
   ClientIoResyncHook resyncHook() {
@@ -231,11 +240,39 @@ public final class ArrayIoPath {
    * other members.
    *
    * @param rangeHeld whether the caller already holds the lock for the {@linkplain
-   *     DataIntegrityHook#rangeToLock range}
+   *     ReadIntegrityHook#rangeToLock range}
+   * @throws DamagedDataException if the range has damaged sectors
    */
   public void read(long offset, ByteBuffer into, boolean rangeHeld) throws IOException {
-    if (localReader.read(offset, into, rangeHeld)) {
+    readWidened(offset, into, (at, blocks) -> readVerified(at, blocks, rangeHeld));
+  }
+
+  /** A read that returns the damaged sectors that it has met. */
+  private interface VerifiedRead {
+    BadBlockLog run(long offset, ByteBuffer into) throws IOException;
+  }
+
+  private void readWidened(long offset, ByteBuffer into, VerifiedRead read) throws IOException {
+    int length = into.remaining();
+    SectorRange widened = readIntegrity.widen(offset, length).orElse(null);
+    if (widened == null) {
+      DamagedDataException.check(read.run(offset, into), offset, length);
       return;
+    }
+    ByteBuffer blocks = AlignedBuffers.shared().acquire((int) widened.lengthBytes());
+    try {
+      DamagedDataException.check(
+          read.run(widened.startBytes(), blocks.duplicate()), offset, length);
+      into.put(blocks.slice((int) (offset - widened.startBytes()), length));
+    } finally {
+      AlignedBuffers.shared().release(blocks);
+    }
+  }
+
+  /** Fills the buffer, verifies its whole blocks, and returns the damaged sectors. */
+  BadBlockLog readVerified(long offset, ByteBuffer into, boolean rangeHeld) throws IOException {
+    if (localReader.read(offset, into, rangeHeld)) {
+      return BadBlockLog.EMPTY;
     }
     ByteBuffer all = into.duplicate();
     SectorRange range = SectorRange.coveringBytes(offset, into.remaining());
@@ -244,15 +281,14 @@ public final class ArrayIoPath {
     if (!resyncHook.awaitsResync(range)) {
       List<ReadMemberSelector.Part> sources = readParts(offset, into, rangeHeld);
       if (rangeHeld || !mayHaveSeenWrite(range, failedBefore)) {
-        readVerifier.verify(offset, all, rangeHeld, sources, stamp);
-        return;
+        return readVerifier.verify(offset, all, rangeHeld, sources, stamp);
       }
     }
     try (var _ =
-        rangeHeld ? null : rangeLock.acquire(integrityHook.rangeToLock(offset, all.remaining()))) {
+        rangeHeld ? null : rangeLock.acquire(readIntegrity.rangeToLock(offset, all.remaining()))) {
       var _ = readParts(offset, into.position(all.position()), true);
       resyncHook.reconcile(offset, all);
-      integrityHook.verify(offset, all, true);
+      return readIntegrity.verify(offset, all, true);
     }
   }
 
@@ -269,17 +305,36 @@ public final class ArrayIoPath {
    * temporarily if the data needs a repair.
    */
   void read(long offset, ByteBuffer into, RangeLock.Hold hold) throws IOException {
-    ByteBuffer all = into.duplicate();
-    read(offset, into, true);
-    if (integrityHook.verifyLocked(hold, offset, all)) {
-      read(offset, all, true);
-    }
+    readWidened(
+        offset,
+        into,
+        (at, blocks) -> {
+          ByteBuffer all = blocks.duplicate();
+          return verifyLocked(hold, at, all, readVerified(at, blocks, true));
+        });
   }
 
-  /** Reads into a new buffer. The caller must hold the range lock. */
+  /**
+   * Completes the verification of data that was read under the range lock.
+   *
+   * @param damaged the damaged sectors that the read has met
+   */
+  BadBlockLog verifyLocked(RangeLock.Hold hold, long offset, ByteBuffer data, BadBlockLog damaged)
+      throws IOException {
+    Optional<BadBlockLog> resolved = readIntegrity.verifyLocked(hold, offset, data);
+    if (resolved.isPresent()) {
+      var _ = readVerified(offset, data.duplicate(), true);
+    }
+    return resolved.orElse(damaged);
+  }
+
+  /**
+   * Reads into a new buffer, even from damaged sectors, so the result must not reach a client. The
+   * caller must hold the range lock.
+   */
   public ByteBuffer readLocked(long offset, int length) throws IOException {
     ByteBuffer read = ByteBuffer.allocate(length);
-    read(offset, read, true);
+    var _ = readVerified(offset, read, true);
     return read.flip();
   }
 
@@ -424,6 +479,13 @@ public final class ArrayIoPath {
     }
     from.position(from.limit());
     return true;
+  }
+
+  /** See {@link DataIntegrityHook#afterWrite}. */
+  public void afterWrite(long offset, long length) throws IOException {
+    if (length > 0) {
+      integrityHook.afterWrite(SectorRange.coveringBytes(offset, length));
+    }
   }
 
   /** Writes the data. The caller must already hold the range lock. */

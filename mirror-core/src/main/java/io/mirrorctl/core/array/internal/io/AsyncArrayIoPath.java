@@ -3,6 +3,7 @@ package io.mirrorctl.core.array.internal.io;
 import io.mirrorctl.core.array.internal.member.DiskRequest;
 import io.mirrorctl.core.array.internal.member.DiskRequest.SlowReadException;
 import io.mirrorctl.core.array.internal.member.DiskWatchdog;
+import io.mirrorctl.core.array.internal.member.IoTask;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
@@ -17,6 +18,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BadBlockLog;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.List;
@@ -81,7 +83,7 @@ public final class AsyncArrayIoPath {
     if (watchdog.busyThreads().get() >= MAX_THREADS) {
       return false;
     }
-    if (transfer.isWrite() && !ioPath.resyncHook().partialBlocks(offset, length).isEmpty()) {
+    if (transfer.isWrite() && ioPath.readIntegrity().mayHavePartialBlocks(offset, length)) {
       return false;
     }
     boolean started =
@@ -207,7 +209,18 @@ public final class AsyncArrayIoPath {
         outcome = failure(new IOException("internal error: " + e, e));
       }
       rangeHold.close();
-      transfer.ended(outcome);
+      end(outcome);
+    }
+
+    /** Reports the outcome. The range must have been released. */
+    private void end(Transfer.Outcome outcome) {
+      if (outcome.equals(Transfer.Outcome.DONE)
+          && ioPath.integrityHook().needsIoAfterWrite(tracked.range())) {
+        env.ioWhenPossible(() ->
+            transfer.ended(attempt(() -> ioPath.integrityHook().afterWrite(tracked.range()))));
+      } else {
+        transfer.ended(outcome);
+      }
     }
 
     @Override
@@ -217,7 +230,7 @@ public final class AsyncArrayIoPath {
       } finally {
         rangeHold.close();
         write.bytes().unpin();
-        transfer.ended(Transfer.Outcome.DONE);
+        end(Transfer.Outcome.DONE);
       }
     }
 
@@ -230,6 +243,17 @@ public final class AsyncArrayIoPath {
     }
   }
 
+  private static Transfer.Outcome attempt(IoTask task) {
+    try {
+      task.run();
+      return Transfer.Outcome.DONE;
+    } catch (IOException e) {
+      return failure(e);
+    } catch (RuntimeException | Error e) { // The client must always receive a completion.
+      return failure(new IOException("internal error: " + e, e));
+    }
+  }
+
   private static Transfer.Outcome failure(IOException cause) {
     return new Transfer.Failed(
         cause instanceof DeviceException e
@@ -238,14 +262,14 @@ public final class AsyncArrayIoPath {
   }
 
   private boolean read(Batch batch, long offset, ByteBuffer into, Transfer transfer) {
-    if (into.isReadOnly() || ioPath.integrityHook().needsIoToVerify(offset, into.remaining())) {
+    if (into.isReadOnly() || ioPath.readIntegrity().needsIoToVerify(offset, into.remaining())) {
       return false;
     }
     if (!ioPath.readsLockRanges()) {
       return read(batch, offset, into, transfer, Optional.empty());
     }
     Optional<RangeLock.Hold> rangeHold =
-        rangeLock.tryAcquire(ioPath.integrityHook().rangeToLock(offset, into.remaining()));
+        rangeLock.tryAcquire(ioPath.readIntegrity().rangeToLock(offset, into.remaining()));
     if (rangeHold.isEmpty()) {
       return false;
     }
@@ -347,10 +371,10 @@ public final class AsyncArrayIoPath {
       } finally {
         gate.exit();
       }
-      if (good && ioPath.integrityHook().passesQuickCheck(part.offset(), into)) {
+      if (good && ioPath.readIntegrity().passesQuickCheck(part.offset(), into)) {
         end(Transfer.Outcome.DONE);
       } else {
-        env.ioWhenPossible(() -> end(completeBlocking(failure, good)));
+        env.ioWhenPossible(() -> end(attempt(() -> completeBlocking(failure, good))));
       }
     }
 
@@ -360,7 +384,7 @@ public final class AsyncArrayIoPath {
       if (failure == null && ioPath.localReader().accepts(part.offset(), into)) {
         end(Transfer.Outcome.DONE);
       } else {
-        env.ioWhenPossible(() -> end(completeBlocking(null, false)));
+        env.ioWhenPossible(() -> end(attempt(() -> completeBlocking(null, false))));
       }
     }
 
@@ -384,32 +408,26 @@ public final class AsyncArrayIoPath {
      *
      * @param hasData whether the data has been read and only remains to be verified
      */
-    private Transfer.Outcome completeBlocking(@Nullable Throwable thrown, boolean hasData) {
-      try {
-        if (hasData) {
-          ioPath
-              .readVerifier()
-              .verify(part.offset(), into, rangeHold.isPresent(), List.of(part), stamp);
-        } else if (thrown != null && !(thrown instanceof SlowReadException)) {
-          repair.read(
-              ParallelMemberIo.Failure.of(part.leg(), thrown),
-              part.offset(),
-              into.slice(),
-              rangeHold.isPresent());
-          ioPath.integrityHook().verify(part.offset(), into, rangeHold.isPresent());
-        } else {
-          ioPath.read(part.offset(), into.duplicate(), rangeHold.isPresent());
-        }
-        if (rangeHold.isPresent()
-            && ioPath.integrityHook().verifyLocked(rangeHold.get(), part.offset(), into)) {
-          ioPath.read(part.offset(), into.duplicate(), true);
-        }
-        return Transfer.Outcome.DONE;
-      } catch (IOException e) {
-        return failure(e);
-      } catch (RuntimeException | Error e) { // The reader must always receive a completion.
-        return failure(new IOException("internal error: " + e, e));
+    private void completeBlocking(@Nullable Throwable thrown, boolean hasData) throws IOException {
+      boolean rangeHeld = rangeHold.isPresent();
+      BadBlockLog damaged;
+      if (hasData) {
+        damaged =
+            ioPath.readVerifier().verify(part.offset(), into, rangeHeld, List.of(part), stamp);
+      } else if (thrown != null && !(thrown instanceof SlowReadException)) {
+        repair.read(
+            ParallelMemberIo.Failure.of(part.leg(), thrown),
+            part.offset(),
+            into.slice(),
+            rangeHeld);
+        damaged = ioPath.readIntegrity().verify(part.offset(), into, rangeHeld);
+      } else {
+        damaged = ioPath.readVerified(part.offset(), into.duplicate(), rangeHeld);
       }
+      if (rangeHeld) {
+        damaged = ioPath.verifyLocked(rangeHold.get(), part.offset(), into, damaged);
+      }
+      DamagedDataException.check(damaged, part.offset(), into.remaining());
     }
   }
 }

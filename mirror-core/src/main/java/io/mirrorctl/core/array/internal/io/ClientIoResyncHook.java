@@ -3,7 +3,6 @@ package io.mirrorctl.core.array.internal.io;
 import io.mirrorctl.core.block.SectorRange;
 import java.io.IOException;
 import java.nio.ByteBuffer;
-import java.util.List;
 import java.util.function.BooleanSupplier;
 
 /**
@@ -28,13 +27,4 @@ public interface ClientIoResyncHook {
    * Replaces the data in a read buffer with the data that all members will hold after the resync.
    */
   void reconcile(long offset, ByteBuffer data) throws IOException;
-
-  /** Returns the blocks that {@link #verifyBeforeWrite} would read. This method does not wait. */
-  List<SectorRange> partialBlocks(long offset, long length);
-
-  /**
-   * Verifies the blocks that a write is about to overwrite partially. The caller must not hold a
-   * range lock.
-   */
-  void verifyBeforeWrite(long offset, long length) throws IOException;
 }

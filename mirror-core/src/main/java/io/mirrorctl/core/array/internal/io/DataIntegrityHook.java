@@ -3,11 +3,9 @@ package io.mirrorctl.core.array.internal.io;
 import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.block.SectorRange;
 import java.io.IOException;
-import java.nio.ByteBuffer;
 
 /**
- * A hook that lets a higher layer, such as checksums, observe written data and verify read data.
- * While the higher layer is disabled, every read passes verification.
+ * A hook that lets a higher layer, such as checksums, observe written data.
  *
  * <p>Offsets are in bytes from the start of the array. The data in a buffer starts at the buffer's
  * position, and the hook leaves the position unchanged.
@@ -26,21 +24,12 @@ public interface DataIntegrityHook {
    */
   Runnable beforeZeroing(SectorRange range);
 
-  /** Returns the range that must be locked in order to verify a read. */
-  SectorRange rangeToLock(long offset, int length);
-
-  /** Returns whether verifying a read of the given range needs further I/O. */
-  boolean needsIoToVerify(long offset, int length);
-
-  /** Returns whether the data can be accepted without calling {@link #verify}. */
-  boolean passesQuickCheck(long offset, ByteBuffer data);
-
-  /** Verifies the data of a read, and replaces the parts that are wrong. */
-  void verify(long offset, ByteBuffer data, boolean rangeHeld) throws IOException;
+  /** Returns whether {@link #afterWrite} has anything to do. */
+  boolean needsIoAfterWrite(SectorRange range);
 
   /**
-   * Verifies a read for a caller that holds the range lock. This method may release the range lock
-   * temporarily in order to repair the data. Returns whether the caller has to repeat the read.
+   * Completes a successful write before the client receives its response. The caller must not hold
+   * a range lock.
    */
-  boolean verifyLocked(RangeLock.Hold hold, long offset, ByteBuffer data) throws IOException;
+  void afterWrite(SectorRange range) throws IOException;
 }

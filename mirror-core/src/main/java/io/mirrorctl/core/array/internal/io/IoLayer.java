@@ -74,6 +74,7 @@ public record IoLayer(
    */
   public record Hooks(
       DataIntegrityHook integrity,
+      ReadIntegrityHook readIntegrity,
       ClientIoResyncHook resync,
       ReadDataVerifier readVerifier,
       IdenticalCopyProof identicalCopies,
@@ -113,10 +114,11 @@ public record IoLayer(
                   membership.gate(),
                   reads.selector(),
                   reads.repair(),
-                  hooks.integrity(),
+                  hooks.readIntegrity(),
                   hooks.identicalCopies()),
               reads.repair(),
               hooks.integrity(),
+              hooks.readIntegrity(),
               hooks.resync(),
               hooks.readVerifier(),
               hooks.extents());

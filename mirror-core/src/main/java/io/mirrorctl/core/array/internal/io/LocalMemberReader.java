@@ -25,7 +25,7 @@ public final class LocalMemberReader {
   private final MemberIoQuiesceGate gate;
   private final ReadMemberSelector selector;
   private final ReadRepair repair;
-  private final DataIntegrityHook integrity;
+  private final ReadIntegrityHook integrity;
   private final IdenticalCopyProof proof;
   private final AlignedBuffers buffers = AlignedBuffers.shared();
 
@@ -34,7 +34,7 @@ public final class LocalMemberReader {
       MemberIoQuiesceGate gate,
       ReadMemberSelector selector,
       ReadRepair repair,
-      DataIntegrityHook integrity,
+      ReadIntegrityHook integrity,
       IdenticalCopyProof proof) {
     this.members = members;
     this.gate = gate;
@@ -150,7 +150,7 @@ public final class LocalMemberReader {
     if (accepts(start, data)) {
       return true;
     }
-    integrity.verify(start, data, rangeHeld);
+    var _ = integrity.verify(start, data, rangeHeld);
     return false;
   }
 }

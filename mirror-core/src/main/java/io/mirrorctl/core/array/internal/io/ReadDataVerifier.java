@@ -1,6 +1,7 @@
 package io.mirrorctl.core.array.internal.io;
 
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.BadBlockLog;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.List;
@@ -17,10 +18,10 @@ public interface ReadDataVerifier {
   long stamp(SectorRange range);
 
   /**
-   * Verifies the data like {@link DataIntegrityHook#verify}, and reports the members that returned
+   * Verifies the data like {@link ReadIntegrityHook#verify}, and reports the members that returned
    * wrong data.
    */
-  void verify(
+  BadBlockLog verify(
       long offset,
       ByteBuffer data,
       boolean rangeHeld,

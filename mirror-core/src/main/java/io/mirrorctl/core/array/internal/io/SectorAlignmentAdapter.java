@@ -41,7 +41,7 @@ public final class SectorAlignmentAdapter {
       return;
     }
     try (var hold =
-        rangeLock.acquire(ioPath.integrityHook().rangeToLock(offset, into.remaining()))) {
+        rangeLock.acquire(ioPath.readIntegrity().rangeToLock(offset, into.remaining()))) {
       if (ioPath.isAligned(offset, into.remaining())) {
         ioPath.read(offset, into, hold);
       } else {
@@ -83,8 +83,9 @@ public final class SectorAlignmentAdapter {
     if (length == 0) {
       return;
     }
-    ioPath.resyncHook().verifyBeforeWrite(offset, length);
+    ioPath.readIntegrity().verifyBeforeWrite(offset, length);
     if (ioPath.isAligned(offset, length) && ioPath.write(offset, from, durability)) {
+      ioPath.afterWrite(offset, length);
       return;
     }
     int start = from.position();
@@ -95,6 +96,7 @@ public final class SectorAlignmentAdapter {
         (at, piece) ->
             readModifyWrite(at, from.slice(start + (int) (at - offset), (int) piece), durability));
     from.position(from.limit());
+    ioPath.afterWrite(offset, length);
   }
 
   /** Extends an unaligned write to whole sectors by reading the surrounding data first. */
@@ -133,8 +135,12 @@ public final class SectorAlignmentAdapter {
   boolean update(long offset, int length, BlockDevice.Update update, Set<WriteOption> options)
       throws IOException {
     ioPath.checkRequest(offset, length);
-    ioPath.resyncHook().verifyBeforeWrite(offset, length);
-    return length > 0 && rewrite(offset, length, update, durability(options));
+    ioPath.readIntegrity().verifyBeforeWrite(offset, length);
+    boolean written = length > 0 && rewrite(offset, length, update, durability(options));
+    if (written) {
+      ioPath.afterWrite(offset, length);
+    }
+    return written;
   }
 
   private boolean rewrite(
@@ -191,6 +197,7 @@ public final class SectorAlignmentAdapter {
     long end = Math.max(alignDownToBlock(offset + length), start);
     writePart(offset, ByteBuffer.allocate((int) (start - offset)), durability(options));
     zeroBlocks.run(start, end);
+    ioPath.afterWrite(start, end - start);
     writePart(end, ByteBuffer.allocate((int) (offset + length - end)), durability(options));
   }
 

@@ -4,14 +4,16 @@ import static io.mirrorctl.core.array.ChecksumBench.DATA;
 import static io.mirrorctl.core.array.ChecksumBench.content;
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.AsyncBatchDisk;
 import io.mirrorctl.core.array.ChecksumBench;
-import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.CrashBench;
 import io.mirrorctl.core.array.MirrorArray;
+import io.mirrorctl.core.array.internal.io.DamagedDataException;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
@@ -99,14 +101,14 @@ class AsyncChecksumsTest {
 
   @Test
   void aReadThatNeedsAnUncachedPageIsNotStartedAsynchronously() throws Exception {
+    ArrayInternals.of(array).checksums().subsystem().orElseThrow().table().clearCache();
     assertThat(startRead(ByteBuffer.allocate(BLOCK_BYTES))).isFalse();
     warmUp();
     assertThat(read()).isEqualTo(content(0));
   }
 
   @Test
-  void aPartialBlockReadIsNotStartedAsynchronouslyIfAllReadsAreVerified() throws Exception {
-    array.checksums().turnOn(Checksums.Verify.ALL);
+  void aPartialBlockReadIsNotStartedAsynchronously() throws Exception {
     warmUp();
     assertThat(startRead(ByteBuffer.allocate(512))).isFalse();
     assertThat(read()).isEqualTo(content(0));
@@ -139,8 +141,26 @@ class AsyncChecksumsTest {
         SimFault.reads(SectorRange.coveringBytes(DATA, BLOCK_BYTES), IoFailure.MEDIUM)
             .healedByRewrite());
     other(reader).corrupt(DATA, content(9));
-    var _ = read();
+    assertThat(startRead(ByteBuffer.allocate(BLOCK_BYTES))).isTrue();
+    assertThat(awaitOutcome()).isInstanceOf(Transfer.Failed.class);
     assertThat(array.checksums().status().orElseThrow().unresolvedBlocks()).isEqualTo(1);
+  }
+
+  @Test
+  void aWriteToADamagedBlockCompletesAfterTheRecordIsDurable() throws Exception {
+    disks.forEach(disk -> disk.corrupt(DATA, content(9)));
+    assertThatThrownBy(this::warmUp).isInstanceOf(DamagedDataException.class);
+    performFirstWrite();
+
+    write(ByteBuffer.wrap(content(1)));
+
+    List<SimDisk> copies = List.of(ChecksumBench.disk(0), ChecksumBench.disk(1));
+    for (int i = 0; i < copies.size(); i++) {
+      copies.get(i).corrupt(0, disks.get(i).peek(0, (int) ChecksumBench.DISK_BYTES));
+    }
+    try (MirrorArray restarted = ChecksumBench.assemble(copies)) {
+      assertThat(ChecksumBench.read(restarted, 0)).isEqualTo(content(1));
+    }
   }
 
   /** The first write waits for its bitmap bit, and the second does not. */

@@ -34,6 +34,7 @@ import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.Scrubbing.Correction;
 import io.mirrorctl.core.array.StuckDisk;
+import io.mirrorctl.core.array.internal.io.DamagedDataException;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
@@ -189,7 +190,7 @@ class ChecksumMismatchTest {
     rot(disks.get(1), 5, 1);
     try (LocalMirror mirror = assemble(disks)) {
       List<ArrayEvent> events = record(mirror);
-      assertThat(read(mirror, 0, SIZE)).isEqualTo(data(disks.get(0)));
+      assertThatThrownBy(() -> read(mirror, 0, SIZE)).isInstanceOf(DamagedDataException.class);
       assertThat(events).containsExactly(new ArrayEvent.ChecksumMismatch(FIFTH));
 
       ScrubReport report = scrub(mirror, new Correction.FromReader());
@@ -223,7 +224,7 @@ class ChecksumMismatchTest {
     try (LocalMirror mirror = assemble(disks)) {
       mirror.array().members().fail("disk1");
       rot(disks.get(0), 5, 1);
-      assertThat(read(mirror, 0, SIZE)).isEqualTo(data(disks.get(0)));
+      assertThatThrownBy(() -> read(mirror, 0, SIZE)).isInstanceOf(DamagedDataException.class);
 
       mirror.array().members().reAdd("disk1");
       awaitInSync(mirror);
@@ -307,6 +308,22 @@ class ChecksumMismatchTest {
   /**
    * The atomic write reads its block while another sector of that block has reached only one disk.
    */
+  @Test
+  void anAtomicWriteReplacesADamagedBlock() throws IOException {
+    List<SimDisk> disks = covered(2);
+    rot(disks.get(0), 5, 1);
+    rot(disks.get(1), 5, 1);
+    try (LocalMirror mirror = assemble(disks)) {
+      ArrayInternals.of(mirror.array()).redo().create(true, BLOCK);
+      assertThatThrownBy(() -> read(mirror, 5 * BLOCK, BLOCK))
+          .isInstanceOf(DamagedDataException.class);
+
+      mirror.device().writeAtomically(5 * BLOCK, ArrayRig.filled(8, BLOCK));
+
+      assertThat(read(mirror, 5 * BLOCK, BLOCK)).containsOnly(8);
+    }
+  }
+
   @Test
   void aWriteInFlightNextToAnAtomicWriteIsNotReportedAsCorruption() throws Exception {
     List<SimDisk> disks = covered(2);

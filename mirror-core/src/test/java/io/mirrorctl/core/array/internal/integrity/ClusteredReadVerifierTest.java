@@ -19,7 +19,6 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ChecksumBench;
-import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.CrashBench;
 import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MirrorArray;
@@ -341,8 +340,7 @@ class ClusteredReadVerifierTest {
   }
 
   @Test
-  void allNodesVerifyPartsOfBlocksOnRequest() throws IOException {
-    two.checksums().turnOn(Checksums.Verify.ALL);
+  void partsOfBlocksAreVerified() throws IOException {
     corrupt(readDisk, 0, CORRUPT_VERSION);
     ByteBuffer sector = ByteBuffer.allocate(512);
     one.device().read(0, sector);

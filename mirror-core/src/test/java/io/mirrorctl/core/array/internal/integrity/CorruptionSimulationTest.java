@@ -13,6 +13,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.Scrubbing.Correction;
+import io.mirrorctl.core.array.internal.io.DamagedDataException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.simulation.SimFault;
@@ -129,7 +130,7 @@ class CorruptionSimulationTest {
     private void perform(Step step, int block, int disk) throws IOException {
       boolean onlyVictimLeft = bench.disks.size() == 2 && unplugged == 1 - victim;
       if (onlyVictimLeft && step != Step.WRITE && step != Step.UNPLUG_OR_RETURN) {
-        var _ = read(bench.array, block);
+        readLastCopy(block);
         return;
       }
       switch (step) {
@@ -170,6 +171,17 @@ class CorruptionSimulationTest {
       }
     }
 
+    /** Reads a block of which only the corrupt disk may have a readable copy. */
+    private void readLastCopy(int block) throws IOException {
+      try {
+        assertThat(read(bench.array, block)).as("I14: read").isEqualTo(content(expected[block]));
+      } catch (DamagedDataException e) {
+        assertThat(bench.stored(victim, block))
+            .as("I14: a block whose read fails")
+            .isEqualTo(content(CORRUPT));
+      }
+    }
+
     private void readWithError(int block, int disk) throws IOException {
       if (unplugged < 0) {
         copyAll(bench.array);
@@ -178,7 +190,7 @@ class CorruptionSimulationTest {
             .get(disk)
             .inject(
                 SimFault.reads(RecoveryBench.onDisk(block), IoFailure.MEDIUM).healedByRewrite());
-        var _ = read(bench.array, block);
+        readLastCopy(block);
         bench.disks.get(disk).heal();
       }
     }

@@ -213,7 +213,9 @@ class OmittedPagesTest {
 
     assertThat(
             OmittedPages.read(
-                PAGE, 1, (_, _) -> List.of(new ChecksumStorage.StoredPage(replies.next(), false))))
+                PAGE,
+                1,
+                (_, _) -> List.of(new ChecksumStorage.StoredPage(replies.next(), false, false))))
         .map(ChecksumStorage.StoredPage::newest)
         .containsExactly(written);
   }

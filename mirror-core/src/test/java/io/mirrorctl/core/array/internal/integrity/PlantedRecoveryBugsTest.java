@@ -71,8 +71,8 @@ class PlantedRecoveryBugsTest {
         new BugCase(
             PlantedBug.of(
                 "source7: a partial write discards a checksum unused",
-                "core/array/internal/integrity/OnDemandBlockReconciler",
-                "if (subsystem.isPresent()) {",
+                "core/array/internal/integrity/ChecksumReadVerifier",
+                "if (needsVerifying) {",
                 "if (false) {"),
             SIMULATION,
             "I15"),

@@ -85,15 +85,15 @@ class PlantedSharedReadBugsTest {
         new BugCase(
             PlantedBug.of(
                 "SR9: a comparison repairs without a window",
-                "core/array/internal/integrity/ChecksumIoInterceptor",
-                "resolveDisputed(subsystem, disputed.get(), offset, data);",
-                "subsystem.verifier().correct(disputed.get(), offset, data);"),
+                "core/array/internal/integrity/ChecksumReadVerifier",
+                "damaged.union(resolveShared(subsystem, blocks, offset, data))",
+                "damaged.union(correct(subsystem, blocks, offset, data))"),
             "internal.integrity.ClusteredReadVerifierTest#corruptionBesideWrittenBlocksIsRepairedInsideAWindow",
             "writes were suspended"),
         new BugCase(
             PlantedBug.of(
                 "SR10: copies that were read before the resync window opened are used for a repair",
-                "core/array/internal/integrity/ChecksumIoInterceptor",
+                "core/array/internal/integrity/ChecksumReadVerifier",
                 "permit.announce(List.of(ClusterPort.Window.of(disputed)));",
                 "var early = subsystem.verifier().read(disputed); permit.announce(List.of(ClusterPort.Window.of(disputed))); subsystem.verifier().repair(early, subsystem.verifier().evaluate(early));"),
             "internal.integrity.ClusteredReadVerifierTest#aBlockThatIsRewrittenBeforeTheWindowIsReadAgain",

@@ -174,6 +174,7 @@ class SoleWriterChecksumsTest {
 
     assertThat(one.checksums().work().isComplete()).isFalse();
     assertThat(one.checksums().status().orElseThrow().coveredBytes()).isEqualTo(BLOCK_BYTES);
+    disks.forEach(SimDisk::clearLog); // Partial writes verify the old content of their blocks.
     assertStoredWithoutReads();
     assertThat(one.checksums().work().isComplete()).isTrue();
   }
@@ -303,6 +304,7 @@ class SoleWriterChecksumsTest {
     writeSectors(0, 1, 2);
 
     assertThat(stale).as("the block is stale").isTrue();
+    disks.forEach(SimDisk::clearLog); // Partial writes verify the old content of their blocks.
     assertStoredWithoutReads();
   }
 
