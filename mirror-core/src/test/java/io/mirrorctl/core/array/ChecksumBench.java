@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.array.Scrubbing.Correction;
 import io.mirrorctl.core.array.internal.integrity.BackgroundChecksumUpdater;
+import io.mirrorctl.core.array.internal.io.DamagedDataException;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.format.BitmapKind;
@@ -151,7 +152,11 @@ public final class ChecksumBench {
    * since the array started.
    */
   public static void assertNoChecksumErrors(MirrorArray array) throws IOException {
-    array.device().read(0, ByteBuffer.allocate((int) array.device().sizeBytes()));
+    try {
+      array.device().read(0, ByteBuffer.allocate((int) array.device().sizeBytes()));
+    } catch (DamagedDataException e) {
+      throw new AssertionError("I14: " + e.getMessage(), e);
+    }
     List<String> wrong = new ArrayList<>();
     check(array, new Correction.Off()).forEach(mismatch -> wrong.addAll(mismatch.wrong()));
     assertThat(wrong).as("I14: disks that a check calls wrong").isEmpty();

@@ -14,6 +14,7 @@ import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.array.ChecksumBench;
+import io.mirrorctl.core.array.ChecksumRig;
 import io.mirrorctl.core.array.CrashBench;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.internal.io.DamagedDataException;
@@ -172,15 +173,18 @@ class DamagedBlocksTest {
 
   @Test
   void aDamagedBlockIsNoHole() throws IOException {
-    write(bench.array, 1, 5);
-    for (SimDisk disk : bench.disks) {
-      disk.discard(DATA + BLOCK_BYTES, BLOCK_BYTES, WriteOption.NONE);
+    List<SimDisk> disks = ChecksumRig.covered(2);
+    int lost = 1 << 20;
+    for (SimDisk disk : disks) {
+      disk.writeZeroes(ArrayRig.dataStart(disk), lost, WriteOption.ONLY_DURABLE);
     }
-    assertDamaged(bench.array, BLOCK_BYTES, BLOCK_BYTES);
+    try (MirrorArray array = ChecksumBench.assemble(disks)) {
+      assertDamaged(array, BLOCK_BYTES, BLOCK_BYTES);
 
-    assertThat(bench.array.device().extents(BLOCK_BYTES, BLOCK_BYTES))
-        .as("I14: the extents")
-        .containsExactly(new BlockDevice.Extent(BLOCK_BYTES, false, false));
+      assertThat(array.device().extents(0, lost))
+          .as("I14: the extents")
+          .containsExactly(new BlockDevice.Extent(lost, false, false));
+    }
   }
 
   @Test

@@ -46,7 +46,7 @@ class PlantedChecksumBugsTest {
                 "listed.set(first + i - index, omits);",
                 "listed.set(first + i - index);"),
             "internal.integrity.OmittedPagesTest#pagesThatAllMembersHaveLostAreRecomputed",
-            FALSE_MISMATCH),
+            "are damaged"),
         new BugCase(
             bug(
                 "C29",
@@ -55,7 +55,7 @@ class PlantedChecksumBugsTest {
                 "skippable.and(blank);",
                 "skippable = blank;"),
             "internal.integrity.OmittedPagesTest#aRebuildOmitsThePagesAndErasesOldOnes",
-            FALSE_MISMATCH),
+            "are damaged"),
         new BugCase(
             bug(
                 "C26",
@@ -115,8 +115,8 @@ class PlantedChecksumBugsTest {
                 "C5",
                 "a checksum mark is cleared before its page is flushed",
                 "array/internal/integrity/ChecksumWriter",
-                "writes.flushWritableMembers(); if (mayStore()",
-                "if (mayStore()"),
+                "writes.flushWritableMembers(); List<ChecksumTable.Draft> retained",
+                "List<ChecksumTable.Draft> retained"),
             "internal.integrity.ChecksumCrashTest#sweepingAndStoringAPageAreCrashSafe",
             STALE_CHECKSUM),
         new BugCase(
@@ -159,7 +159,7 @@ class PlantedChecksumBugsTest {
             bug(
                     "C12",
                     "a mismatch is evaluated without holding the range lock",
-                    "array/internal/integrity/ChecksumIoInterceptor",
+                    "array/internal/integrity/ChecksumReadVerifier",
                     "rangeHeld ? null : rangeLock.acquire(blocks)",
                     "offset >= 0 ? null : rangeLock.acquire(blocks)")
                 .with(
@@ -167,7 +167,7 @@ class PlantedChecksumBugsTest {
                     "!rangeLock.isFree(range)",
                     "false"),
             "internal.integrity.ChecksumSchedulesTest#aReadWaitsUntilAConcurrentWriteHasRecordedItsChecksum",
-            FALSE_MISMATCH),
+            "are damaged"),
         new BugCase(
             bug(
                     "C13",

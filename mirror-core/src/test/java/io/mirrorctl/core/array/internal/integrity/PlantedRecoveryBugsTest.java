@@ -59,7 +59,7 @@ class PlantedRecoveryBugsTest {
                 "resyncHook.reconcile(offset, all);",
                 ""),
             SIMULATION,
-            "I15"),
+            "read]"),
         new BugCase(
             PlantedBug.of(
                 "source6: checksums beyond a dirty chunk are discarded unused",

@@ -34,7 +34,7 @@ class PlantedVolumeEngineBugsTest {
                 "grow(set, next, true)); }",
                 "grow(set, next, true)); } else { for (MirrorLeg leg : set.writable()) { leg.member().writeZeroes(64 << 10, sectors * 512 - (64 << 10), java.util.Set.of()); } }"),
             POWER_CUT,
-            "data in the added space"),
+            "are damaged"),
         Arguments.of(
             PlantedBug.of(
                 "zero3: an assembly does not restore the label that a grow has zeroed",

@@ -136,6 +136,11 @@ class RecoverySourceTest {
    */
   @Test
   void aReadWaitsForAWriteThatOnlyOneMemberHas() throws Exception {
+    bench
+        .array
+        .device()
+        .write(512, ByteBuffer.allocate(512)); // A mismatch would also make it wait.
+
     var reading =
         new FutureTask<Void>(() -> {
           bench.array.device().read(0, ByteBuffer.allocate(512));
