@@ -162,6 +162,12 @@ public final class ReadChecksumCache {
     }
   }
 
+  /** Returns whether the cached checksum of a block is {@linkplain #ignore ignored}. */
+  public synchronized boolean isIgnored(long block) {
+    CachedPage cached = pages.get(area.get().pageOf(block));
+    return cached != null && cached.ignored.get((int) (block % area.get().valuesPerPage()));
+  }
+
   /** Records that another node has written some of a page's blocks. */
   public synchronized void recordPeerWrites(int index) {
     CachedPage cached = pages.get(index);

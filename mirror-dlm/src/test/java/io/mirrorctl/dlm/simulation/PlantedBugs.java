@@ -400,8 +400,8 @@ final class PlantedBugs {
               "lasting",
               "an update ignores the request for durability",
               "core/array/internal/io/SectorAlignmentAdapter",
-              "rewrite(offset, length, update, durability(options));",
-              "rewrite(offset, length, update, WriteOption.NONE);"),
+              "rewrite(offset, length, update, true, durability(options));",
+              "rewrite(offset, length, update, true, WriteOption.NONE);"),
           bug(
                   "unknown",
                   "a node that joins after a death writes where the dead node may have copied",

@@ -90,6 +90,9 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   /** Whether checksums are off only for the duration of a shrink. */
   private volatile boolean isShrinking;
 
+  /** Whether the damage record is known to reflect all writes, even if checksums are off now. */
+  private volatile boolean hasSeenAllWrites;
+
   /** Whether the checksum label must be read again because another node has proposed a change. */
   private volatile boolean labelMayChange;
 
@@ -233,6 +236,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
         active.table().markUnknown(SectorRange.coveringBytes(0, arrayBytes()));
       }
       load(active, isAlone);
+      hasSeenAllWrites = true;
       return wasLabelErased
           ? List.of("checksums are being recomputed, because a grow was interrupted")
           : List.of();
@@ -283,7 +287,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
    */
   private String recomputeIfPossible(Label label) throws IOException {
     String cause = "another program, or an earlier release, has used the array";
-    damage.doubtDamage();
+
     if (ChecksumStorage.readLabels(uuid, slots(), members.current()).size()
         < members.current().inSync().size()) {
       createSubsystem(label.area()).storage().writeLabel(Optional.empty());
@@ -373,6 +377,10 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
 
   private void enable(ChecksumArea area) throws IOException {
     damage.refresh(); // Sectors that are known to be damaged must not get new checksums.
+    if (!hasSeenAllWrites) {
+      damage.doubtDamage();
+      hasSeenAllWrites = true;
+    }
 
     ChecksumSubsystem active = createSubsystem(area);
     active.table().advanceKind(cluster.checksumSupport().kindOfNewChecksums());
@@ -475,6 +483,11 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
    * @param zeroes whether the added space must read as zeroes
    */
   public void growArray(long sectors, boolean zeroes, IoTask grow) throws IOException {
+    var added = new SectorRange(members.current().sizeSectors(), sectors);
+    if (zeroes && damage.isListed(added)) { // These findings were made before a shrink.
+      damage.rewritten(added);
+      damage.save();
+    }
     ChecksumSubsystem active = subsystem.orElse(null);
     if (active == null) {
       try {
@@ -677,6 +690,9 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   public void adopt(int slot) throws IOException {
     ChecksumSubsystem active = subsystem.orElse(null);
     if (active != null) {
+      damage
+          .refresh(); // The adopted pages must not get checksums for damage that the node has
+                      // found.
       active.writer().loadMarks(slot);
       active.writer().clearAdoptedMarks(List.of(slot));
       recoverFromMove(active);

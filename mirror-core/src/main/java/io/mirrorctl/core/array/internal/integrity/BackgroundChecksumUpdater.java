@@ -199,10 +199,11 @@ public final class BackgroundChecksumUpdater {
 
   /**
    * Called when this node acquires the exclusive right to copy or compare data. Clears the checksum
-   * cache, because other nodes might have changed the stored pages.
+   * cache and updates the findings, because other nodes might have changed both.
    */
-  public void beginTurn() {
+  public void beginTurn() throws IOException {
     checksums.subsystem().ifPresent(subsystem -> subsystem.table().clearCache());
+    checksums.damage().catchUp(new SectorRange(0, Long.MAX_VALUE));
   }
 
   /**

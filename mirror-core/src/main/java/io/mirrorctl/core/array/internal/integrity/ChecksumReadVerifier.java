@@ -1,6 +1,7 @@
 package io.mirrorctl.core.array.internal.integrity;
 
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
+import static java.util.Objects.requireNonNull;
 
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.internal.io.RangeLock;
@@ -8,6 +9,7 @@ import io.mirrorctl.core.array.internal.io.ReadBalancingStrategy;
 import io.mirrorctl.core.array.internal.io.ReadIntegrityHook;
 import io.mirrorctl.core.array.internal.io.SectorAlignmentAdapter;
 import io.mirrorctl.core.array.internal.member.AlignedRangeSplitter;
+import io.mirrorctl.core.array.internal.member.IoTask;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
@@ -20,6 +22,7 @@ import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.stream.LongStream;
 
 /**
@@ -87,7 +90,8 @@ public final class ChecksumReadVerifier implements ReadIntegrityHook {
     ChecksumSubsystem subsystem = checksums.subsystem().orElse(null);
     if (subsystem != null) {
       for (SectorRange block : partialBlocks(subsystem, offset, length)) {
-        if (cached(subsystem, block).filter(BlockChecksums::isEmpty).isEmpty()) {
+        if (cached(subsystem, block).filter(BlockChecksums::isEmpty).isEmpty()
+            || subsystem.clusteredVerifier().isIgnored(block)) {
           return true;
         }
       }
@@ -102,10 +106,9 @@ public final class ChecksumReadVerifier implements ReadIntegrityHook {
       return false;
     }
     SectorRange range = SectorRange.coveringBytes(offset, length);
-    return mayHavePartialBlocks(offset, length)
-        || (cluster.isShared()
-            ? subsystem.clusteredVerifier().needsPages(range)
-            : !subsystem.table().isCached(range));
+    return cluster.isShared()
+        ? subsystem.clusteredVerifier().needsPages(range)
+        : !subsystem.table().isCached(range);
   }
 
   @Override
@@ -154,18 +157,21 @@ public final class ChecksumReadVerifier implements ReadIntegrityHook {
    * and the holder of the resync lock might be waiting for the same range.
    */
   @Override
-  public Optional<BadBlockLog> verifyLocked(RangeLock.Hold hold, long offset, ByteBuffer data)
+  public BadBlockLog verifyLocked(
+      RangeLock.Hold hold, long offset, ByteBuffer data, BadBlockLog found, IoTask reread)
       throws IOException {
     ChecksumSubsystem subsystem = checksums.subsystem().orElse(null);
     if (subsystem == null || !cluster.isShared()) {
-      return Optional.empty();
+      return found;
     }
     List<SectorRange> disputed = findDisputed(subsystem, offset, data);
-    List<BadBlockLog> damaged = new ArrayList<>(0);
-    if (!disputed.isEmpty()) {
-      hold.releaseDuring(() -> damaged.add(resolve(subsystem, disputed, offset, data, false)));
+    if (disputed.isEmpty()) {
+      return BadBlockLog.EMPTY;
     }
-    return damaged.stream().findFirst();
+    var damaged = new AtomicReference<>(BadBlockLog.EMPTY);
+    hold.releaseDuring(() -> damaged.set(resolve(subsystem, disputed, offset, data, false)));
+    reread.run();
+    return requireNonNull(damaged.get());
   }
 
   /** Returns the blocks that need a full verification, in at most one range for each read unit. */
@@ -214,7 +220,6 @@ public final class ChecksumReadVerifier implements ReadIntegrityHook {
     return damaged;
   }
 
-  /** Verifies disputed blocks of a shared array while writes to them are suspended on all nodes. */
   private BadBlockLog resolveShared(
       ChecksumSubsystem subsystem, SectorRange disputed, long offset, ByteBuffer data)
       throws IOException {
@@ -223,6 +228,13 @@ public final class ChecksumReadVerifier implements ReadIntegrityHook {
         && !damage.isDamaged(disputed)) {
       return BadBlockLog.EMPTY;
     }
+    return correctInWindow(subsystem, disputed, offset, data);
+  }
+
+  /** Verifies blocks of a shared array while writes to them are suspended on all nodes. */
+  private BadBlockLog correctInWindow(
+      ChecksumSubsystem subsystem, SectorRange disputed, long offset, ByteBuffer data)
+      throws IOException {
     try (ClusterPort.Permit permit = cluster.beginRepair();
         Closeable _ = () -> permit.announce(List.of())) {
       permit.announce(List.of(ClusterPort.Window.of(disputed)));
@@ -255,12 +267,11 @@ public final class ChecksumReadVerifier implements ReadIntegrityHook {
     }
     for (SectorRange block : partialBlocks(subsystem, offset, length)) {
       try {
-        boolean needsVerifying =
-            cluster.isShared()
-                ? subsystem.clusteredVerifier().isAnyCopyDisputed(block)
-                : !expected(subsystem, block).isEmpty();
-        if (needsVerifying) {
-          var _ = resolve(subsystem, List.of(block), offset, ByteBuffer.allocate(0), false);
+        ByteBuffer none = ByteBuffer.allocate(0);
+        if (!cluster.isShared() && !expected(subsystem, block).isEmpty()) {
+          var _ = resolve(subsystem, List.of(block), offset, none, false);
+        } else if (cluster.isShared() && subsystem.clusteredVerifier().isAnyCopyDisputed(block)) {
+          var _ = correctInWindow(subsystem, block, offset, none);
         }
       } catch (DeviceException e) {
         if (e.failure() != IoFailure.MEDIUM) {

@@ -133,12 +133,30 @@ final class ClusteredReadVerifier {
   }
 
   /**
-   * Returns whether the members' copies of a block may differ or fail their checksum. A partial
-   * write discards the checksum, so every copy must be verified before.
+   * Returns whether a block may have a checksum that this node ignores because of another node's
+   * write. This method does not block.
+   */
+  boolean isIgnored(SectorRange block) {
+    long number = block.startBytes() / BLOCK_BYTES;
+    return readCache.isIgnored(number) && !table.mayBeWritten(number);
+  }
+
+  /**
+   * Returns whether any copy of a block needs step 3 before a partial write. That write discards
+   * the checksum for good, so only an exact report of another node's write excuses a mismatch. The
+   * caller must hold no range lock.
    */
   boolean isAnyCopyDisputed(SectorRange block) throws IOException {
-    return !expected(block).isEmpty()
-        && !compare(block, block.startBytes(), ByteBuffer.allocate(0));
+    if (isIgnored(block)) {
+      readCache.evict(table.area().firstPage(block));
+    }
+    BlockChecksums values = expected(block);
+    return !values.isEmpty()
+        && comparison
+            .commonData(block)
+            .filter(common -> !values.contradicts(block.startBytes(), common.data()))
+            .isEmpty()
+        && lookup.peers().findWrittenRanges(block).stream().noneMatch(block::overlaps);
   }
 
   /**

@@ -173,10 +173,22 @@ public final class DamageLog {
 
   /** Returns whether part of a range is listed as damaged, by this node or by another one. */
   boolean isDamaged(SectorRange range) throws IOException {
-    if (overlaps(unreadWindows, range)) {
-      refresh();
-    }
+    catchUp(range);
     return !damagedIn(range).isEmpty();
+  }
+
+  /** Reads the record again if another node may have listed part of a range since. */
+  void catchUp(SectorRange range) throws IOException {
+    if (overlaps(unreadWindows, range)) {
+      ioLock.lock();
+      try {
+        if (overlaps(unreadWindows, range)) { // Concurrent requests share one reading.
+          refresh();
+        }
+      } finally {
+        ioLock.unlock();
+      }
+    }
   }
 
   /**
@@ -214,7 +226,6 @@ public final class DamageLog {
    * record may have overwritten them. The caller holds the cluster's token lock.
    */
   void doubtDamage() throws IOException {
-    refresh();
     update(r -> r.withSectors(BadBlockLog.EMPTY, r.differing(), r.uncertain().union(r.damaged())));
     if (needsSaving()) {
       write();

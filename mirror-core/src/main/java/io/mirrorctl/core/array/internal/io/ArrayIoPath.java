@@ -321,11 +321,14 @@ public final class ArrayIoPath {
    */
   BadBlockLog verifyLocked(RangeLock.Hold hold, long offset, ByteBuffer data, BadBlockLog damaged)
       throws IOException {
-    Optional<BadBlockLog> resolved = readIntegrity.verifyLocked(hold, offset, data);
-    if (resolved.isPresent()) {
-      var _ = readVerified(offset, data.duplicate(), true);
-    }
-    return resolved.orElse(damaged);
+    return readIntegrity.verifyLocked(
+        hold,
+        offset,
+        data,
+        damaged,
+        () -> {
+          var _ = readVerified(offset, data.duplicate(), true);
+        });
   }
 
   /**

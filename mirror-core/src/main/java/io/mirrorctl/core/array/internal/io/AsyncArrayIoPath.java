@@ -11,6 +11,7 @@ import io.mirrorctl.core.array.internal.membership.MemberIoQuiesceGate;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.bitmap.WriteAwaitingBitmap;
+import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.ClientLivenessCheck;
 import io.mirrorctl.core.block.DeviceException;
@@ -265,6 +266,40 @@ public final class AsyncArrayIoPath {
     if (into.isReadOnly() || ioPath.readIntegrity().needsIoToVerify(offset, into.remaining())) {
       return false;
     }
+    return ioPath.readIntegrity().mayHavePartialBlocks(offset, into.remaining())
+        ? readWidened(batch, offset, into, transfer)
+        : lockAndRead(batch, offset, into, transfer);
+  }
+
+  /** Reads the whole blocks that cover a range, so that they can be verified. */
+  private boolean readWidened(Batch batch, long offset, ByteBuffer into, Transfer transfer) {
+    SectorRange range = SectorAlignmentAdapter.coveringBlocks(offset, into.remaining());
+    if (!ioPath.isInBounds(range.startBytes(), range.lengthBytes())) {
+      return false;
+    }
+    ByteBuffer blocks = AlignedBuffers.shared().acquire((int) range.lengthBytes());
+    var widened =
+        new Transfer.Forwarded(transfer) {
+          @Override
+          public void ended(Outcome outcome) {
+            boolean isDone = outcome.equals(Outcome.DONE);
+            if (isDone) {
+              into.put(
+                  into.position(), blocks, (int) (offset - range.startBytes()), into.remaining());
+            }
+            AlignedBuffers.shared().release(blocks);
+            // The blocking read determines whether an error concerns the requested sectors.
+            passed.ended(isDone ? outcome : Outcome.UNFINISHED);
+          }
+        };
+    boolean started = lockAndRead(batch, range.startBytes(), blocks.duplicate(), widened);
+    if (!started) {
+      AlignedBuffers.shared().release(blocks);
+    }
+    return started;
+  }
+
+  private boolean lockAndRead(Batch batch, long offset, ByteBuffer into, Transfer transfer) {
     if (!ioPath.readsLockRanges()) {
       return read(batch, offset, into, transfer, Optional.empty());
     }

@@ -1,5 +1,6 @@
 package io.mirrorctl.core.array.internal.io;
 
+import io.mirrorctl.core.array.internal.member.IoTask;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BadBlockLog;
 import java.io.IOException;
@@ -22,7 +23,7 @@ public interface ReadIntegrityHook {
   /** Returns whether a request may cover only part of a block that can be verified. */
   boolean mayHavePartialBlocks(long offset, long length);
 
-  /** Returns whether verifying a read of the range needs further I/O even if it is correct. */
+  /** Returns whether the checksums of the range must first be read from the members. */
   boolean needsIoToVerify(long offset, int length);
 
   /** Returns the larger range that must be read in order to verify a read, if there is one. */
@@ -41,12 +42,15 @@ public interface ReadIntegrityHook {
   BadBlockLog verify(long offset, ByteBuffer data, boolean rangeHeld) throws IOException;
 
   /**
-   * Verifies a read of a shared array for a caller that holds the range lock.
+   * Completes {@link #verify} for a caller that holds the range lock. On a shared array, this
+   * method may release the lock temporarily.
    *
-   * @return empty if the lock was held throughout, and the data is correct. Otherwise, the result
-   *     is that of {@link #verify}, and the caller has to repeat the read
+   * @param found the result of {@link #verify}
+   * @param reread fills the buffer again after the lock was released
+   * @return the damaged sectors
    */
-  Optional<BadBlockLog> verifyLocked(RangeLock.Hold hold, long offset, ByteBuffer data)
+  BadBlockLog verifyLocked(
+      RangeLock.Hold hold, long offset, ByteBuffer data, BadBlockLog found, IoTask reread)
       throws IOException;
 
   /**

@@ -110,6 +110,7 @@ public final class SectorAlignmentAdapter {
               held.put(from);
               return true;
             },
+            false,
             durability);
   }
 
@@ -136,22 +137,38 @@ public final class SectorAlignmentAdapter {
       throws IOException {
     ioPath.checkRequest(offset, length);
     ioPath.readIntegrity().verifyBeforeWrite(offset, length);
-    boolean written = length > 0 && rewrite(offset, length, update, durability(options));
+    boolean written = length > 0 && rewrite(offset, length, update, true, durability(options));
     if (written) {
       ioPath.afterWrite(offset, length);
     }
     return written;
   }
 
+  /**
+   * Reads, modifies and writes the sectors that a range touches.
+   *
+   * @param needsOldData whether the update reads its buffer. If not, it may replace damaged sectors
+   */
   private boolean rewrite(
-      long offset, int length, BlockDevice.Update update, Set<WriteOption> durability)
+      long offset,
+      int length,
+      BlockDevice.Update update,
+      boolean needsOldData,
+      Set<WriteOption> durability)
       throws IOException {
     try (var hold = rangeLock.acquire(coveringBlocks(offset, length))) {
       long start = ioPath.alignDown(offset);
       int span = (int) (ioPath.alignUp(offset + length) - start);
       ByteBuffer alignedBuffer = buffers.acquire(span);
       try {
-        ioPath.read(start, alignedBuffer, hold);
+        int head = (int) (ioPath.alignUp(offset) - start);
+        int tail = (int) (ioPath.alignDown(offset + length) - start);
+        if (needsOldData || head >= tail) {
+          ioPath.read(start, alignedBuffer, hold);
+        } else {
+          ioPath.read(start, alignedBuffer.slice(0, head), hold);
+          ioPath.read(start + tail, alignedBuffer.slice(tail, span - tail), hold);
+        }
         boolean written = update.apply(alignedBuffer.slice((int) (offset - start), length));
         if (written) {
           ioPath.writeLocked(start, alignedBuffer.position(0).limit(span), durability);

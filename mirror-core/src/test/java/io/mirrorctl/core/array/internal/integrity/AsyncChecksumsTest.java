@@ -108,10 +108,12 @@ class AsyncChecksumsTest {
   }
 
   @Test
-  void aPartialBlockReadIsNotStartedAsynchronously() throws Exception {
-    warmUp();
-    assertThat(startRead(ByteBuffer.allocate(512))).isFalse();
-    assertThat(read()).isEqualTo(content(0));
+  void aPartialBlockReadIsVerified() throws Exception {
+    reader().corrupt(DATA, content(9));
+    ByteBuffer sector = ByteBuffer.wrap(content(7), 0, 512).slice();
+    assertThat(startRead(sector)).isTrue();
+    assertThat(awaitOutcome()).isEqualTo(Transfer.Outcome.DONE);
+    assertThat(sector.array()).containsOnly(0);
   }
 
   @Test

@@ -15,6 +15,7 @@ import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.array.ChecksumBench;
 import io.mirrorctl.core.array.ChecksumRig;
+import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.CrashBench;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.internal.io.DamagedDataException;
@@ -154,6 +155,39 @@ class DamagedBlocksTest {
 
     assertReadable(bench.array, 1, 5);
     assertReadable(bench.array, 2, 0);
+  }
+
+  @Test
+  void anUnalignedWriteReplacesTheDamagedBlocksThatItCovers() throws IOException {
+    damage(1);
+    bench.array.unalignedDevice().write(100, ByteBuffer.allocate(3 * BLOCK_BYTES));
+    assertReadable(bench.array, 1, 0);
+  }
+
+  @Test
+  void damageBecomesUncertainIfTheArrayHasStartedWithoutChecksums() throws IOException {
+    damage(1);
+    assertDamaged(bench.array, BLOCK_BYTES, BLOCK_BYTES);
+    bench.array.checksums().turnOff();
+    bench.restart();
+    write(bench.array, 1, 5);
+
+    bench.array.checksums().turnOn(Checksums.Verify.ALL, ChecksumBench.VALUES_PER_PAGE);
+
+    assertReadable(bench.array, 1, 5);
+    assertThat(bench.findings().uncertain().ranges()).containsExactly(blocks(1, 1));
+  }
+
+  @Test
+  void spaceThatAGrowHasZeroedHasNoDamageFromBeforeAShrink() throws IOException {
+    damage(6);
+    assertDamaged(bench.array, 6 * BLOCK_BYTES, BLOCK_BYTES);
+    bench.array.members().growSize(blocks(0, 4).length(), true, false);
+    bench.finishBackgroundWork();
+
+    bench.array.members().growZeroed(blocks(0, 8).length());
+
+    assertReadable(bench.array, 6, 0);
   }
 
   @Test

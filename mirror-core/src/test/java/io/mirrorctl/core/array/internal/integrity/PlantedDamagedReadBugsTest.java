@@ -99,7 +99,7 @@ class PlantedDamagedReadBugsTest {
             PlantedBug.of(
                 "V7: a partial write to a shared array verifies nothing",
                 "core/array/internal/integrity/ClusteredReadVerifier",
-                "return !expected(block).isEmpty()",
+                "return !values.isEmpty()",
                 "return false"),
             "SharedDamagedBlocksTest#aPartialWriteHidesNoDamageFromAnyNode",
             "damaged read"),

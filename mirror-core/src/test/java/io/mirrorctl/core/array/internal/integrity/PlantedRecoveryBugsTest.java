@@ -72,7 +72,7 @@ class PlantedRecoveryBugsTest {
             PlantedBug.of(
                 "source7: a partial write discards a checksum unused",
                 "core/array/internal/integrity/ChecksumReadVerifier",
-                "if (needsVerifying) {",
+                "if (!cluster.isShared() && !expected(subsystem, block).isEmpty()) {",
                 "if (false) {"),
             SIMULATION,
             "I15"),

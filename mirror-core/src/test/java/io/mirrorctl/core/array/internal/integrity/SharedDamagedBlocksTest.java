@@ -128,6 +128,53 @@ class SharedDamagedBlocksTest {
   }
 
   @Test
+  void aPartialWriteBesideAnotherNodesWriteHidesNoDamage() throws IOException {
+    damage(0);
+    write(two, 1, 1);
+
+    zeroLastSector(one);
+
+    assertDamaged(one, 0, 512);
+  }
+
+  @Test
+  void aPartialWriteUsesAChecksumThatReadsStillIgnore() throws IOException {
+    write(two, 0, 1);
+    assertReadable(one, 0, 1);
+    two.clearIdleBits();
+    computeChecksums(two);
+    damage(0);
+
+    zeroLastSector(one);
+
+    assertDamaged(one, 0, 512);
+  }
+
+  @Test
+  void aTakeoverComputesNoChecksumForDamage() throws IOException {
+    damage(1);
+    write(two, 0, 1);
+    two.clearIdleBits();
+    assertDamaged(two, BLOCK_BYTES, BLOCK_BYTES);
+
+    cluster.kill(second);
+    CrashBench.copyAll(one);
+    computeChecksums(one);
+
+    assertDamaged(one, BLOCK_BYTES, BLOCK_BYTES);
+  }
+
+  @Test
+  void aBlockThatAnotherNodeHasHealedCanBeUpdated() throws IOException {
+    damage(0);
+    assertDamaged(one, 0, BLOCK_BYTES);
+    disks.getFirst().corrupt(DATA, content(0));
+    assertReadable(two, 0, 0);
+
+    assertThat(one.device().update(0, 512, _ -> true, WriteOption.NONE)).isTrue();
+  }
+
+  @Test
   void damageOutlastsTheNodeThatFoundIt() throws IOException {
     damage(1);
     write(two, 0, 1);
