@@ -52,6 +52,9 @@ final class ChecksumInvariantChecker {
    */
   private static final int UNWRITTEN_BLOCKS = 228;
 
+  /** The time after which every node has the current checksums. */
+  private static final Duration HINT_LIFETIME = Duration.ofSeconds(61);
+
   private final SimulatedCluster cluster;
   private final SplittableRandom random;
   private final ChecksumOracle oracle = new ChecksumOracle();
@@ -286,7 +289,14 @@ final class ChecksumInvariantChecker {
     faults.injectFaultDuringCorruption();
     awaitCheck(faults);
     checkRepaired();
-    if (random.nextInt(3) == 0 && oracle.isCovered(members())) {
+    if (random.nextInt(3) == 0) {
+      damageABlock();
+    }
+  }
+
+  private void damageABlock() {
+    cluster.simulation().run(HINT_LIFETIME);
+    if (cluster.isInSyncOnAllNodes() && oracle.isCovered(members())) {
       hasDamage = true;
       new DamageScenario(cluster, members(), random).run();
     }

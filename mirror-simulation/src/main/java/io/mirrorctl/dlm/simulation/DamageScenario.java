@@ -10,7 +10,6 @@ import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.core.simulation.SimDisk;
 import java.io.IOException;
 import java.nio.ByteBuffer;
-import java.time.Duration;
 import java.util.List;
 import java.util.SplittableRandom;
 import java.util.concurrent.CompletableFuture;
@@ -21,9 +20,6 @@ import java.util.concurrent.Future;
  * be unreadable through every node until any node has overwritten it (invariant I14).
  */
 final class DamageScenario {
-  /** The time after which every node has the current checksums. */
-  private static final Duration HINT_LIFETIME = Duration.ofSeconds(61);
-
   private final SimulatedCluster cluster;
   private final List<SimDisk> members;
   private final SplittableRandom random;
@@ -41,7 +37,7 @@ final class DamageScenario {
   }
 
   void run() {
-    cluster.simulation().run(HINT_LIFETIME);
+
     byte[] garbage = new byte[BLOCK_BYTES];
     random.nextBytes(garbage);
     cluster.trace().log("FAULT: all members have a corrupt block at %d", offset);

@@ -690,9 +690,8 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   public void adopt(int slot) throws IOException {
     ChecksumSubsystem active = subsystem.orElse(null);
     if (active != null) {
-      damage
-          .refresh(); // The adopted pages must not get checksums for damage that the node has
-                      // found.
+      damage.refresh(); // The adopted pages must not get checksums for damage that the node has
+      // found.
       active.writer().loadMarks(slot);
       active.writer().clearAdoptedMarks(List.of(slot));
       recoverFromMove(active);
