@@ -3,6 +3,7 @@ package io.mirrorctl.it;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import com.google.common.collect.ObjectArrays;
 import io.mirrorctl.core.array.FlushDroppingDisk;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -51,6 +52,19 @@ class CrashIT {
       int members, BitmapKind kind, long chunkBytes, int rounds)
       throws IOException, InterruptedException {
     onDisksWithCaches(members, kind, chunkBytes, rounds);
+  }
+
+  @Test
+  void noFlushedWriteIsLostWithTheWriteCache() throws IOException, InterruptedException {
+    onDisksWithCaches(2, BitmapKind.INTERNAL, 65536, 3, CrashRounds.WRITE_CACHE);
+  }
+
+  @Tag("nightly")
+  @Test
+  void noFlushedWriteIsLostWithTheWriteCacheInManyRounds()
+      throws IOException, InterruptedException {
+    onDisksWithCaches(
+        2, BitmapKind.INTERNAL, 65536, Shard.current().share(75), CrashRounds.WRITE_CACHE);
   }
 
   /**
@@ -112,27 +126,28 @@ class CrashIT {
     run(CrashMembers.files(files), kind, rounds);
   }
 
-  private void onDisksWithCaches(int members, BitmapKind kind, long chunkBytes, int rounds)
+  private void onDisksWithCaches(
+      int members, BitmapKind kind, long chunkBytes, int rounds, String... options)
       throws IOException, InterruptedException {
     List<SimDisk> disks = disks(members);
     TestArrayCreator.create(disks, kind, chunkBytes);
     Path socket = directory.resolve("members.sock");
-    run(CrashMembers.losingPower(socket, disks, UnaryOperator.identity()), kind, rounds);
+    run(CrashMembers.losingPower(socket, disks, UnaryOperator.identity()), kind, rounds, options);
   }
 
   private static List<SimDisk> disks(int count) {
     return IntStream.range(0, count).mapToObj(i -> new SimDisk("m" + i, MEMBER_BYTES)).toList();
   }
 
-  private void run(CrashMembers members, BitmapKind kind, int rounds)
+  private void run(CrashMembers members, BitmapKind kind, int rounds, String... options)
       throws IOException, InterruptedException {
     long seed = Long.getLong("crash.seed", System.nanoTime());
     String what = "%d kills with -Dcrash.seed=%d".formatted(rounds, seed);
     System.out.println("CrashIT: " + what);
     try (members) {
       var crashes = new CrashRounds(directory, members, CrashClients.NBD, seed);
-      String[] options = kind == BitmapKind.CLUSTERED ? new String[] {"--force"} : new String[0];
-      crashes.run(rounds, options);
+      crashes.run(
+          rounds, kind == BitmapKind.CLUSTERED ? ObjectArrays.concat(options, "--force") : options);
       System.out.printf(
           "CrashIT: %s: %d durable writes were all there, %d chunks dirty, %d sectors had differed%n",
           what, crashes.durableWrites(), crashes.dirtyChunks(), crashes.differences());

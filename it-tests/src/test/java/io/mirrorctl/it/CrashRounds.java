@@ -14,6 +14,9 @@ import java.util.SplittableRandom;
  * remaining data after each kill.
  */
 final class CrashRounds {
+  /** The node's option with which only flushes and FUA make writes durable. */
+  static final String WRITE_CACHE = "--write-cache=on";
+
   private static final int PIECE = 1 << 20;
 
   private final Path directory;
@@ -51,7 +54,9 @@ final class CrashRounds {
   void run(int rounds, String... options) throws IOException, InterruptedException {
     try (ServedArray array = ServedArray.start(directory, members.disks(), options)) {
       clients.onNodeStarted(array);
-      ledger = new WriteLedger(onConnection(array, RawDisk::size));
+      ledger =
+          new WriteLedger(
+              onConnection(array, RawDisk::size), List.of(options).contains(WRITE_CACHE));
       for (int round = 1; round <= rounds; round++) {
         killWhileWriting(array, round == rounds && durableWrites == 0);
         assertBitmapCoversDifferences();

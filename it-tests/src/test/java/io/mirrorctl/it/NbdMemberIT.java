@@ -18,6 +18,8 @@ import java.util.function.UnaryOperator;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /** Tests an array that consists of a file and an NBD export whose server stops and restarts. */
 @Tag("slow")
@@ -58,8 +60,9 @@ class NbdMemberIT {
     assertThat(MemberFiles.sameData(files.get(0), files.get(1))).isTrue();
   }
 
-  @Test
-  void writesLostFromTheServersCacheAreResynced() throws Exception {
+  @ParameterizedTest
+  @ValueSource(booleans = {true, false})
+  void writesLostFromTheServersCacheAreResynced(boolean writeCache) throws Exception {
     Path file = TestArrayCreator.files(directory, MEMBER_BYTES, 1).getFirst();
     var disk = new SimDisk("remote", MEMBER_BYTES);
     try (BlockDevice local = FileDevice.open(file, new DeviceAccess.Exclusive())) {
@@ -67,9 +70,14 @@ class NbdMemberIT {
     }
     Path socket = directory.resolve("remote.sock");
     try (var remote = CrashMembers.losingPower(socket, List.of(disk), UnaryOperator.identity());
-        var array = ServedArray.start(directory, List.of(file, remote.disks().getFirst()))) {
+        var array =
+            ServedArray.start(
+                directory,
+                List.of(file, remote.disks().getFirst()),
+                "--write-cache",
+                writeCache ? "on" : "off")) {
       var random = new SplittableRandom(22);
-      var ledger = new WriteLedger(size(array));
+      var ledger = new WriteLedger(size(array), writeCache);
       try (var writers = CrashWriters.start(array, ledger, random.split())) {
         ledger.awaitDurableWrite(TestTimeout.AFTER);
         for (int i = 0; i < 5; i++) {

@@ -11,10 +11,10 @@ import java.util.concurrent.atomic.AtomicLong;
  * A record of what clients wrote to an array and which writes were acknowledged. It decides which
  * contents are valid after a crash.
  *
- * <p>A write is durable if it completed with FUA, or if it completed before a successful flush was
- * sent. A block may contain the data of any write that no durable write has superseded. A write
- * supersedes another if it was sent after the other had completed. Writes that were in flight
- * concurrently may take effect in either order, sector by sector.
+ * <p>A completed write is durable. If the node has its write cache on, that needs FUA, or a later
+ * successful flush. A block may contain the data of any write that no durable write has superseded.
+ * A write supersedes another if it was sent after the other had completed. Writes that were in
+ * flight concurrently may take effect in either order, sector by sector.
  *
  * <p>Threading: may be used from any thread.
  */
@@ -30,6 +30,7 @@ final class WriteLedger {
 
   private final List<List<Write>> writes = new ArrayList<>();
   private final long[] base;
+  private final boolean writeCache;
   private final AtomicLong clock = new AtomicLong();
   private final AtomicLong sequence = new AtomicLong(ZERO);
   private final AtomicLong flushed = new AtomicLong();
@@ -72,7 +73,13 @@ final class WriteLedger {
     }
   }
 
+  /** Creates a ledger for a node that has its default settings, and therefore writes through. */
   WriteLedger(long sizeBytes) {
+    this(sizeBytes, false);
+  }
+
+  WriteLedger(long sizeBytes, boolean writeCache) {
+    this.writeCache = writeCache;
     int blocks = Math.toIntExact(sizeBytes / BLOCK);
     for (int block = 0; block < blocks; block++) {
       writes.add(new ArrayList<>(0));
@@ -107,7 +114,7 @@ final class WriteLedger {
 
   /** Records that a write has completed. Call this when the reply has arrived. */
   void completed(Write write, boolean fua) {
-    write.durable = fua;
+    write.durable = fua || !writeCache;
     write.completed = clock.incrementAndGet();
   }
 

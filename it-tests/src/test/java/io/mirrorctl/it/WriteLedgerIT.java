@@ -7,7 +7,7 @@ import org.junit.jupiter.api.Test;
 
 /** Tests the ledger on which the verdicts of the crash tests depend. */
 class WriteLedgerIT {
-  private final WriteLedger ledger = new WriteLedger(4L * WriteLedger.BLOCK);
+  private final WriteLedger ledger = new WriteLedger(4L * WriteLedger.BLOCK, true);
   private final long[] found = new long[4 * WriteLedger.BLOCK / WriteLedger.SECTOR];
 
   @Test

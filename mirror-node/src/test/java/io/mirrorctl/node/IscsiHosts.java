@@ -5,6 +5,7 @@ import static org.awaitility.Awaitility.await;
 import io.mirrorctl.core.FreePorts;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.NewFiles;
+import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.env.Env;
@@ -30,6 +31,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.function.UnaryOperator;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -52,6 +54,7 @@ final class IscsiHosts implements Closeable {
   private final List<Path> disks;
   private final boolean coherent;
   private final List<Host> hosts = new ArrayList<>();
+  private boolean writeCache;
   private Duration sessionTimeout = SESSION_TIMEOUT;
   private Optional<String> fence = Optional.empty();
   private Optional<String> arbiter = Optional.empty();
@@ -62,7 +65,7 @@ final class IscsiHosts implements Closeable {
   /**
    * The second disk, for nodes that reach it through a test path, or null if they open it directly.
    */
-  private @Nullable FileDevice disk;
+  private @Nullable BlockDevice disk;
 
   /**
    * Creates the fixture with an array {@code vol} and no nodes yet.
@@ -114,7 +117,8 @@ final class IscsiHosts implements Closeable {
           NodeDaemon.start(
               NodeConfig.of(all.withFenceAndArbiter(cluster))
                   .withArrays(all.assemble(disk))
-                  .withTargets(targets),
+                  .withTargets(targets)
+                  .withWriteCache(all.writeCache),
               clock.env());
     }
 
@@ -176,7 +180,20 @@ final class IscsiHosts implements Closeable {
 
   /** Makes nodes started from now on reach the second disk through paths that can fail. */
   IscsiHosts withDiskPaths() throws IOException {
-    disk = FileDevice.open(disks.get(1), new DeviceAccess.Exclusive());
+    return withDiskPaths(UnaryOperator.identity());
+  }
+
+  /**
+   * Works like {@link #withDiskPaths()}, and passes the requests of all paths through a wrapper.
+   */
+  IscsiHosts withDiskPaths(UnaryOperator<BlockDevice> wrapper) throws IOException {
+    disk = wrapper.apply(FileDevice.open(disks.get(1), new DeviceAccess.Exclusive()));
+    return this;
+  }
+
+  /** Turns the write cache on for nodes started from now on. */
+  IscsiHosts withWriteCache() {
+    writeCache = true;
     return this;
   }
 

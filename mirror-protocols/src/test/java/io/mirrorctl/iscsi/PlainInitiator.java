@@ -97,7 +97,7 @@ public final class PlainInitiator implements Closeable {
     write(block, content, 0x08);
   }
 
-  /** Fills a block, which becomes durable after a {@link #flush}. */
+  /** Fills a block without FUA. */
   public void writeCached(int block, int content) throws IOException {
     write(block, content, 0);
   }
@@ -105,12 +105,24 @@ public final class PlainInitiator implements Closeable {
   private void write(int block, int content, int flags) throws IOException {
     byte[] data = new byte[BLOCK];
     Arrays.fill(data, (byte) content);
-    check(
-        exchange(() ->
-            raw.command("2a %02x %08x 00 0001 00".formatted(flags, block))
-                .u8(1, 0xa0)
-                .u32(20, BLOCK)
-                .data(data)));
+    send("2a %02x %08x 00 0001 00".formatted(flags, block), data);
+  }
+
+  /** Sends a command, given in hexadecimal, together with its data. */
+  public void send(String cdb, byte[] data) throws IOException {
+    check(exchange(() -> raw.command(cdb).u8(1, 0xa0).u32(20, data.length).data(data)));
+  }
+
+  /** Returns the unit's NAA identifier. */
+  public long identifier() throws IOException {
+    IncomingPdu answer = exchange(() -> raw.command("12 01 83 0200 00").u8(1, 0xc0).u32(20, 512));
+    check(answer);
+    ByteBuffer page = ByteBuffer.wrap(answer.bytes());
+    int at = 4;
+    while ((page.get(at + 1) & 0x3f) != 3) {
+      at += 4 + Byte.toUnsignedInt(page.get(at + 3));
+    }
+    return page.getLong(at + 4);
   }
 
   /** Makes all earlier writes durable (SYNCHRONIZE CACHE). */

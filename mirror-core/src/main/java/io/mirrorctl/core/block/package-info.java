@@ -49,7 +49,8 @@
  *       DiskReservations}, {@code ScsiReservationKeyReader} and {@code NvmeReservationKeys} issue
  *       the {@code DiskCalls} to a {@code KernelDisk}.
  *   <li><b>Support for servers.</b> {@code ClientLivenessCheck}, {@code LostWriteReporter} and
- *       {@code SharedRanges}.
+ *       {@code SharedRanges}. A {@code WriteThroughDevice} makes each change durable with a {@code
+ *       SharedFlush}.
  *   <li><b>Linux bindings.</b> {@code Libc}, {@code AioSystemCalls} and {@code Errno}. {@code
  *       LibblkidBinding} identifies the contents of a {@code PartialDiskImage}.
  *   <li><b>Utilities.</b> {@code SizeLimitedFileIo}, {@code StateFile} with its {@code

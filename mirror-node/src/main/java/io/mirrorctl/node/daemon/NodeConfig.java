@@ -37,6 +37,7 @@ import java.util.function.Consumer;
  *     started the node. The node only reports these settings and never acts on them
  * @param autoReAdd whether a disk that returns after a transient failure is re-added automatically
  * @param volumes the pools of this host, and the settings for volumes
+ * @param writeCache see {@link #withWriteCache}
  */
 public record NodeConfig(
     String name,
@@ -53,7 +54,8 @@ public record NodeConfig(
     Duration diskTimeout,
     Map<String, Object> settings,
     boolean autoReAdd,
-    VolumeConfig volumes) {
+    VolumeConfig volumes,
+    boolean writeCache) {
 
   public NodeConfig {
     settings = Collections.unmodifiableMap(new LinkedHashMap<>(settings));
@@ -61,6 +63,42 @@ public record NodeConfig(
     arrays = List.copyOf(arrays);
     allowed = List.copyOf(allowed);
     volumes.checkPools(cluster.isPresent());
+  }
+
+  /** Creates a configuration without {@linkplain #withWriteCache the write cache}. */
+  public NodeConfig(
+      String name,
+      Optional<Path> socket,
+      List<Endpoint> nbd,
+      NbdTls tls,
+      NbdClientTls diskTls,
+      Optional<ClusterConfig> cluster,
+      List<NodeRequest.Assemble> arrays,
+      ScanConfig scan,
+      Optional<HttpAddress> http,
+      List<AddressRange> allowed,
+      TargetConfig targets,
+      Duration diskTimeout,
+      Map<String, Object> settings,
+      boolean autoReAdd,
+      VolumeConfig volumes) {
+    this(
+        name,
+        socket,
+        nbd,
+        tls,
+        diskTls,
+        cluster,
+        arrays,
+        scan,
+        http,
+        allowed,
+        targets,
+        diskTimeout,
+        settings,
+        autoReAdd,
+        volumes,
+        false);
   }
 
   /** Creates a configuration without pools. */
@@ -276,6 +314,15 @@ public record NodeConfig(
     return copyWith(draft -> draft.volumes = value);
   }
 
+  /**
+   * Returns a copy that acknowledges the writes of iSCSI initiators and NBD clients before they are
+   * durable. A power failure can then lose such writes without an error. This is off by default.
+   * Attachments and the devices of the Java API always use the disks' caches.
+   */
+  public NodeConfig withWriteCache(boolean enabled) {
+    return copyWith(draft -> draft.writeCache = enabled);
+  }
+
   private NodeConfig copyWith(Consumer<Draft> change) {
     var draft = new Draft();
     change.accept(draft);
@@ -294,7 +341,8 @@ public record NodeConfig(
         draft.diskTimeout,
         draft.settings,
         draft.autoReAdd,
-        draft.volumes);
+        draft.volumes,
+        draft.writeCache);
   }
 
   /**
@@ -313,5 +361,6 @@ public record NodeConfig(
     Map<String, Object> settings = settings();
     boolean autoReAdd = autoReAdd();
     VolumeConfig volumes = volumes();
+    boolean writeCache = writeCache();
   }
 }

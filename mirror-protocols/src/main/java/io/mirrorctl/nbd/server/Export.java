@@ -58,6 +58,10 @@ final class Export {
 
   private final String name;
   private final BlockDevice device;
+
+  /** The view of the device for clients that cannot replay their writes. */
+  private final BlockDevice withoutReplay;
+
   private final String description;
   private final AttachedClient attachedClient;
   private final Optional<SharedAttachLock> sharing;
@@ -86,6 +90,7 @@ final class Export {
   Export(
       String name,
       BlockDevice device,
+      BlockDevice withoutReplay,
       String description,
       boolean readOnly,
       AttachedClient attachedClient,
@@ -100,6 +105,7 @@ final class Export {
     this.writerLock = writerLock;
     this.name = name;
     this.device = device;
+    this.withoutReplay = withoutReplay;
     this.description = description;
     this.readOnly = readOnly;
   }
@@ -110,6 +116,11 @@ final class Export {
 
   BlockDevice device() {
     return device;
+  }
+
+  /** Returns the device that executes a client's requests. Only attachments replay their writes. */
+  BlockDevice deviceFor(DiskClientIdentity client) {
+    return client instanceof DiskClientIdentity.Attached ? device : withoutReplay;
   }
 
   /** Returns the object that tracks which client has attached this export. */

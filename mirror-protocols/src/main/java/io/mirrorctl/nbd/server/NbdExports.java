@@ -1,6 +1,7 @@
 package io.mirrorctl.nbd.server;
 
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.WriteThroughDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdProtocolConstants;
@@ -16,6 +17,7 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentSkipListMap;
 import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
+import java.util.function.UnaryOperator;
 
 /**
  * The devices that an {@link NbdServer} exports, by name. A client that specifies no export sends
@@ -31,11 +33,26 @@ public final class NbdExports {
 
   private static final Duration DEFAULT_DRAIN_TIMEOUT = Duration.ofSeconds(30);
 
+  private final UnaryOperator<BlockDevice> withoutReplay;
   private final ConcurrentSkipListMap<String, Export> byName = new ConcurrentSkipListMap<>();
   private final Map<String, String> refusals = new ConcurrentHashMap<>();
   private final Map<String, Supplier<Optional<String>>> admissionChecks = new ConcurrentHashMap<>();
   private volatile Optional<FailoverService> failover = Optional.empty();
   private volatile Optional<ServedPool> pool = Optional.empty();
+
+  /** Creates exports whose clients must flush to make their writes durable. */
+  public NbdExports() {
+    this(UnaryOperator.identity());
+  }
+
+  private NbdExports(UnaryOperator<BlockDevice> withoutReplay) {
+    this.withoutReplay = withoutReplay;
+  }
+
+  /** Returns exports that acknowledge only durable changes, unless the client is an attachment. */
+  public static NbdExports writingThrough(Env env) {
+    return new NbdExports(device -> new WriteThroughDevice(device, env));
+  }
 
   /** Lets clients use the failover records of the cluster to which the exports belong. */
   public void offerFailover(FailoverService service) {
@@ -143,6 +160,7 @@ public final class NbdExports {
             new Export(
                 name,
                 device,
+                withoutReplay.apply(device),
                 description,
                 readOnly,
                 new AttachedClient(attachLock),

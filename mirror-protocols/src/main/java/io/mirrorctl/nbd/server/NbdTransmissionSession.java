@@ -87,7 +87,7 @@ final class NbdTransmissionSession
             memoryShare,
             receiveTimeout,
             client);
-    BlockDevice device = handshake.validator().device();
+    BlockDevice device = handshake.export().deviceFor(client);
     this.commands =
         new NbdCommandExecutor(device, buffers, handshake.headers().supportsChunks(), client);
     this.dispatcher =
@@ -96,7 +96,7 @@ final class NbdTransmissionSession
             transport,
             this,
             new ReplyBatch(handshake.headers(), NbdServerHandshake.CONTEXT_ID, buffers),
-            server.connectionSettings(device),
+            server.connectionSettings(handshake.export().device()),
             onClosed);
     this.asyncSubmitter =
         new AsyncReadWriteSubmitter(

@@ -178,6 +178,15 @@ public final class NodeCommand extends DiskSubcommand {
   private Optional<String> autoReAdd;
 
   @Option(
+      names = "--write-cache",
+      paramLabel = "on|off",
+      description =
+          "Acknowledge the writes of iSCSI initiators and NBD clients before they are durable. A"
+              + " power failure can then lose writes without an error. The default is off. Attached"
+              + " devices always use the cache, because they repeat lost writes.")
+  private Optional<String> writeCache;
+
+  @Option(
       names = "--replace-after",
       paramLabel = "TIME|off",
       description =
@@ -282,12 +291,13 @@ public final class NodeCommand extends DiskSubcommand {
               NbdListenOptions.parseRanges("--iscsi-allow", iscsiAllow)),
           diskTimeout.map(NodeCommand::diskTimeout).orElse(ArrayOptions.DISK_TIMEOUT),
           NodeConfigFile.toSettings(spec().commandLine().getParseResult()),
-          autoReAdd.map(NodeCommand::autoReAdd).orElse(true),
+          autoReAdd.map(text -> isOn("--auto-re-add", text)).orElse(true),
           new VolumeConfig(
               pools,
               replaceAfter
                   .map(NodeCommand::replaceAfter)
-                  .orElse(VolumeConfig.DEFAULT.replaceAfter())));
+                  .orElse(VolumeConfig.DEFAULT.replaceAfter())),
+          writeCache.map(text -> isOn("--write-cache", text)).orElse(false));
     } catch (IllegalArgumentException e) {
       throw usage("%s", e.getMessage());
     }
@@ -324,11 +334,11 @@ public final class NodeCommand extends DiskSubcommand {
     }
   }
 
-  private static boolean autoReAdd(String text) {
+  private static boolean isOn(String option, String text) {
     return switch (text.toLowerCase(Locale.ROOT)) {
       case "on", "true" -> true;
       case "off", "false" -> false;
-      default -> throw new IllegalArgumentException("--auto-re-add must be on or off, not " + text);
+      default -> throw new IllegalArgumentException(option + " must be on or off, not " + text);
     };
   }
 

@@ -71,7 +71,8 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
     this.membership = membership;
     this.events = events;
     this.env = env;
-    var luns = new NodeBackingArrayProvider(name, arrays, writeGuard, membership, env);
+    var luns =
+        new NodeBackingArrayProvider(name, arrays, writeGuard, membership, node.writeCache(), env);
     var logins = new LoginEventReporter(events);
     this.targets =
         membership.isPresent()

@@ -4,6 +4,7 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayRedo;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceFeature;
+import io.mirrorctl.core.block.WriteThroughDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.ArrayNoteArea;
 import io.mirrorctl.core.format.MdUuid;
@@ -35,6 +36,7 @@ final class NodeBackingArrayProvider implements BackingArrayProvider {
   private final LunNbdWriteGuard writeGuard;
   private final LunLabelStore labels;
   private final Optional<ClusterMembership> membership;
+  private final boolean writeCache;
   private final Env env;
 
   /** The checks that decide whether this node's LUNs are allowed to use their arrays. */
@@ -45,11 +47,13 @@ final class NodeBackingArrayProvider implements BackingArrayProvider {
       RunningArrayRegistry arrays,
       LunNbdWriteGuard writeGuard,
       Optional<ClusterMembership> membership,
+      boolean writeCache,
       Env env) {
     this.arrays = arrays;
     this.writeGuard = writeGuard;
     this.labels = new DiskLabels(node, arrays, membership);
     this.membership = membership;
+    this.writeCache = writeCache;
     this.env = env;
     arrays.addStartListener(NodeBackingArrayProvider::maintainLabel);
     arrays.addStartListener(array -> admissionChecks.forEach(lun -> lun.evaluate(array)));
@@ -121,7 +125,7 @@ final class NodeBackingArrayProvider implements BackingArrayProvider {
       admissionChecks.add(one);
       arrays.find(array).findFirst().ifPresent(one::evaluate);
     });
-    return new RevocableLunDevice(
+    BlockDevice device =
         new LunDevice(
             arrays,
             found ->
@@ -133,8 +137,8 @@ final class NodeBackingArrayProvider implements BackingArrayProvider {
             () -> admissionCheck.ifPresent(admissionChecks::remove),
             array,
             lun.array(),
-            env),
-        env);
+            env);
+    return new RevocableLunDevice(writeCache ? device : new WriteThroughDevice(device, env), env);
   }
 
   /**

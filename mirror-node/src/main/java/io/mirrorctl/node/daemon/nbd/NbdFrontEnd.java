@@ -39,8 +39,8 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
   private final Consumer<List<Endpoint>> onServing;
   private final Supplier<Map<String, List<Endpoint>>> nodeAddresses;
   private final Env env;
-  private final NbdExports exports = new NbdExports();
-  private final LunNbdWriteGuard writeGuard = new LunNbdWriteGuard(exports);
+  private final NbdExports exports;
+  private final LunNbdWriteGuard writeGuard;
   private final List<NbdServer> servers = new CopyOnWriteArrayList<>();
   private final LocalNbdSocket localSocket = new LocalNbdSocket();
 
@@ -69,6 +69,8 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
     this.nodeNames = nodeNames;
     this.onServing = onServing;
     this.env = env;
+    this.exports = config.writeCache() ? new NbdExports() : NbdExports.writingThrough(env);
+    this.writeGuard = new LunNbdWriteGuard(exports);
   }
 
   /** Returns the exports, which all NBD servers of the node share. */
