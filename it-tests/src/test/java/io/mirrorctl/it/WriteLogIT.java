@@ -114,7 +114,7 @@ class WriteLogIT {
   private void runWorkload() throws IOException, InterruptedException {
     List<String> disks =
         List.of("nbd+unix:///m0?socket=" + socket(), "nbd+unix:///m1?socket=" + socket());
-    try (var array = ServedArray.start(directory, disks)) {
+    try (var array = ServedArray.start(directory, disks, CrashRounds.WRITE_CACHE)) {
       try (var client = QemuIo.open(array.uri())) {
         for (int write = 1; write <= WRITES; write++) {
           boolean fua = write % 2 == 0;
