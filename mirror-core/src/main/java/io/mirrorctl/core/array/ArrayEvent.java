@@ -63,7 +63,7 @@ public sealed interface ArrayEvent {
 
   /**
    * All disks hold the same data, but that data does not match its checksum. Either the data or the
-   * checksum is wrong. Reads still return the data to clients.
+   * checksum is wrong. Clients receive an error when they read this range.
    */
   record ChecksumMismatch(SectorRange range) implements ArrayEvent {}
 

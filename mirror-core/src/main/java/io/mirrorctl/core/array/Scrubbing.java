@@ -1,40 +1,36 @@
 package io.mirrorctl.core.array;
 
-import com.google.common.collect.ImmutableList;
 import com.google.common.collect.Maps;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
+import io.mirrorctl.core.array.internal.integrity.BlockOverwriter;
 import io.mirrorctl.core.array.internal.integrity.ChecksumIoInterceptor;
 import io.mirrorctl.core.array.internal.integrity.ChecksumSubsystem;
 import io.mirrorctl.core.array.internal.integrity.ChecksumVerifier;
 import io.mirrorctl.core.array.internal.integrity.CommonHoles;
 import io.mirrorctl.core.array.internal.integrity.ContentComparison;
+import io.mirrorctl.core.array.internal.integrity.DamageSalvager;
+import io.mirrorctl.core.array.internal.integrity.DifferenceResolver;
 import io.mirrorctl.core.array.internal.integrity.MemberRangeBuffers;
 import io.mirrorctl.core.array.internal.io.BadBlockRepair;
 import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
-import io.mirrorctl.core.array.internal.io.MirroredWriteOperation;
 import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.array.internal.io.ReadBalancingStrategy;
 import io.mirrorctl.core.array.internal.member.MaxMemberSectorSize;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
-import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.checksum.BlockChecksums;
 import io.mirrorctl.core.format.BadBlockLog;
-import io.mirrorctl.core.format.ChecksumArea;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.BitSet;
-import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.SortedMap;
 import java.util.TreeMap;
 
 /**
@@ -49,15 +45,13 @@ import java.util.TreeMap;
 public final class Scrubbing {
   private final MaxMemberSectorSize maxSectorSize;
   private final RangeLock rangeLock;
-  private final MemberWriteDispatcher writes;
   private final MemberSetManager members;
   private final MemberRangeBuffers.Reader reader;
-  private final ChecksumIoInterceptor interceptor;
   private final BadBlockRepair badBlocks;
-  private final ReadBalancingStrategy policy;
-  private final WriteIntentBitmap bitmap;
   private final ArrayChecksumManager checksums;
   private final CommonHoles holes;
+  private final DifferenceResolver resolver;
+  private final DamageSalvager salvager;
 
   Scrubbing(
       ReadBalancingStrategy policy,
@@ -72,18 +66,20 @@ public final class Scrubbing {
       ChecksumIoInterceptor interceptor) {
     this.maxSectorSize = maxSectorSize;
     this.rangeLock = rangeLock;
-    this.writes = writes;
     this.members = members;
     this.reader = reader;
-    this.interceptor = interceptor;
     this.badBlocks = badBlocks;
-    this.policy = policy;
-    this.bitmap = bitmap;
     this.checksums = checksums;
     this.holes = new CommonHoles(members, reader.gate(), checksums);
+    var overwriter = new BlockOverwriter(bitmap, writes, interceptor, checksums);
+    this.resolver = new DifferenceResolver(overwriter, checksums.damage());
+    this.salvager = new DamageSalvager(members, reader.gate(), policy, checksums, overwriter);
   }
 
-  /** The policy that determines whether a mismatch is repaired, and from which copy. */
+  /**
+   * The policy that determines whether a mismatch is repaired, and from which copy. Only {@link
+   * Accept} changes a damaged block, which is one that matches its checksum on no member.
+   */
   public sealed interface Correction {
     /** Compares the members without repairing anything. */
     record Off() implements Correction {}
@@ -95,19 +91,52 @@ public final class Scrubbing {
     record Mend() implements Correction {}
 
     /**
-     * Repairs a block like {@link Mend} if the checksums identify the correct copy. If they do not,
-     * the block is repaired from the member from which clients read it, so that readers see no
-     * change.
+     * Repairs each block from a copy that matches its checksum, or else from a strict majority of
+     * the in-sync members. Ties stay unchanged, and the report counts them.
      */
+    record Repair() implements Correction {}
+
+    /** The earlier name of {@link Repair}, which it equals in effect. */
     record FromReader() implements Correction {}
 
-    /** Repairs from the member that the operator specifies, overriding the checksums. */
+    /**
+     * Repairs from the member that the operator specifies. A block stays unchanged if a checksum or
+     * a majority proves another copy.
+     */
+    record FromDiskUnlessRefuted(String disk) implements Correction {}
+
+    /** Repairs from the member that the operator specifies, overriding checksums and majorities. */
     record FromDisk(String disk) implements Correction {}
 
-    /** Returns whether this correction makes all members identical. */
-    default boolean isRepair() {
-      return this instanceof FromReader || this instanceof FromDisk;
+    /**
+     * Makes the blocks that are listed as damaged readable, and visits no others. Unless a copy
+     * matches the checksum, the block gets a new checksum and is listed as uncertain, and the
+     * copies that it loses are archived.
+     *
+     * @param disk the member whose copy is kept; by default, that of the majority, or else that of
+     *     the member that serves reads
+     * @param force whether to proceed while a member, which may hold the correct data, is missing
+     */
+    record Accept(Optional<String> disk, boolean force) implements Correction {
+      /** Creates the default salvage, which needs all members. */
+      public Accept() {
+        this(Optional.empty(), false);
+      }
     }
+
+    /** Returns whether this correction is a repair rather than a check. */
+    default boolean isRepair() {
+      return !(this instanceof Off || this instanceof Mend);
+    }
+  }
+
+  private static Optional<String> sourceDisk(Correction correction) {
+    return switch (correction) {
+      case Correction.FromDisk from -> Optional.of(from.disk());
+      case Correction.FromDiskUnlessRefuted from -> Optional.of(from.disk());
+      case Correction.Accept accept -> accept.disk();
+      default -> Optional.empty();
+    };
   }
 
   /** Returns the size of the array in sectors. */
@@ -159,11 +188,33 @@ public final class Scrubbing {
 
   /** Rejects a correction whose source is not an in-sync member. */
   public void validate(Correction correction) throws ArrayException {
-    if (correction instanceof Correction.FromDisk from
+    Optional<String> disk = sourceDisk(correction);
+    if (disk.isPresent()
         && members.current().inSync().stream()
-            .noneMatch(leg -> leg.member().disk().equals(from.disk()))) {
-      throw ArrayException.failed(from.disk() + " is not an in-sync member");
+            .noneMatch(leg -> leg.member().disk().equals(disk.get()))) {
+      throw ArrayException.failed(disk.get() + " is not an in-sync member");
     }
+  }
+
+  /**
+   * Loads the damage that other nodes have recorded, which a repair needs, and rejects a salvage
+   * that might give up the correct data.
+   */
+  public void prepare(Correction correction) throws IOException {
+    if (correction.isRepair()) {
+      checksums.damage().refresh();
+    }
+    if (correction instanceof Correction.Accept accept && !accept.force()) {
+      salvager.checkNoMemberMissing();
+    }
+  }
+
+  /**
+   * Returns the next range that {@link Correction.Accept} has to visit, at or after a sector. The
+   * range ends no later than the result of {@link #next} for its start.
+   */
+  public Optional<SectorRange> nextDamaged(long from) {
+    return salvager.next(from).map(run -> run.intersection(next(run.start())));
   }
 
   /**
@@ -184,14 +235,14 @@ public final class Scrubbing {
   }
 
   private interface RangeCheck {
-    List<Mismatch> run(SectorRange range) throws IOException;
+    ScrubOutcome run(SectorRange range) throws IOException;
   }
 
   /**
    * Checks a range that was found to be a large hole, and records its checksums. If it is no longer
    * a hole, or if the checksums disagree, it is checked in ordinary steps.
    */
-  private List<Mismatch> checkHole(SectorRange range, RangeCheck otherwise) throws IOException {
+  private ScrubOutcome checkHole(SectorRange range, RangeCheck otherwise) throws IOException {
     try (var _ = rangeLock.acquire(range)) {
       Optional<BlockChecksums> expected = holes.confirm(range);
       if (expected.isPresent()) {
@@ -202,16 +253,16 @@ public final class Scrubbing {
                     .updater()
                     .recordComputed(
                         subsystem, range, BlockChecksums.ofZeroes(range), expected.get()));
-        return List.of();
+        return ScrubOutcome.CLEAN;
       }
     }
-    List<Mismatch> mismatches = new ArrayList<>();
+    List<ScrubOutcome> steps = new ArrayList<>();
     for (SectorRange step = next(range.start()).intersection(range);
         !step.isEmpty();
         step = next(step.end()).intersection(range)) {
-      mismatches.addAll(otherwise.run(step));
+      steps.add(otherwise.run(step));
     }
-    return mismatches;
+    return ScrubOutcome.sum(steps);
   }
 
   /**
@@ -220,12 +271,20 @@ public final class Scrubbing {
    * @return the ranges that differed before any correction, with their members
    */
   public List<Mismatch> check(SectorRange range, Correction correction) throws IOException {
+    return scrub(range, correction).mismatches();
+  }
+
+  /** Checks one range, and also reports what a repair has done. */
+  public ScrubOutcome scrub(SectorRange range, Correction correction) throws IOException {
     if (range.length() >= CommonHoles.MIN_SECTORS) {
-      return checkHole(range, step -> check(step, correction));
+      return checkHole(range, step -> scrub(step, correction));
     }
     try (var _ = rangeLock.acquire(range)) {
+      if (correction instanceof Correction.Accept(Optional<String> disk, boolean force)) {
+        return new ScrubOutcome(List.of(), 0, 0, salvager.salvage(range, disk, force));
+      }
       if (correction.isRepair()) {
-        badBlocks.run(range, correction instanceof Correction.FromDisk from ? from.disk() : null);
+        badBlocks.run(range, sourceDisk(correction).orElse(null));
       }
       return checkParts(range, correction);
     }
@@ -239,14 +298,14 @@ public final class Scrubbing {
    */
   public List<Mismatch> fill(SectorRange range) throws IOException {
     if (range.length() >= CommonHoles.MIN_SECTORS) {
-      return checkHole(range, this::fill);
+      return checkHole(range, step -> new ScrubOutcome(fill(step), 0, 0, 0)).mismatches();
     }
     try (var _ = rangeLock.acquire(range)) {
       List<Mismatch> mismatches = List.of();
       ChecksumSubsystem subsystem = checksums.subsystem().orElse(null);
       if (subsystem != null) {
         try {
-          mismatches = checkParts(range, new Correction.Mend());
+          mismatches = checkParts(range, new Correction.Mend()).mismatches();
         } catch (DeviceException e) {
           if (e.failure() != IoFailure.MEDIUM) {
             throw e;
@@ -260,17 +319,17 @@ public final class Scrubbing {
     }
   }
 
-  private List<Mismatch> checkParts(SectorRange range, Correction correction) throws IOException {
-    List<Mismatch> mismatches = new ArrayList<>();
+  private ScrubOutcome checkParts(SectorRange range, Correction correction) throws IOException {
+    List<ScrubOutcome> parts = new ArrayList<>();
     // A member with larger sectors may have been added, and the array may end within one of its
     // sectors.
     for (SectorRange part :
         members.current().splitAtBadBlocks(BadBlockLog.of(roundUpToSector(range)))) {
       if (!hasSingleCopy(part)) {
-        mismatches.addAll(checkLockedRange(part, correction));
+        parts.add(checkLockedRange(part, correction));
       }
     }
-    return mismatches;
+    return ScrubOutcome.sum(parts);
   }
 
   /**
@@ -286,7 +345,7 @@ public final class Scrubbing {
     return validCopies < 2 && all.size() > 1;
   }
 
-  private List<Mismatch> checkLockedRange(SectorRange range, Correction correction)
+  private ScrubOutcome checkLockedRange(SectorRange range, Correction correction)
       throws IOException {
     ChecksumSubsystem subsystem = checksums.subsystem().orElse(null);
     BlockChecksums expected =
@@ -303,32 +362,21 @@ public final class Scrubbing {
               ? new ChecksumVerifier.Evaluation(BlockChecksums.EMPTY, new TreeMap<>())
               : subsystem.verifier().evaluate(copies);
       List<Mismatch> found =
-          compare(
+          MismatchFinder.find(
               copies,
               Maps.filterKeys(
-                  evaluation.wrong(), block -> !copies.isAmbiguous(block, evaluation.values())));
-      List<Mismatch> remaining = found;
-      if (!evaluation.wrong().isEmpty()
-          && (correction instanceof Correction.Mend
-              || correction instanceof Correction.FromReader)) {
+                  evaluation.wrong(), block -> !copies.isAmbiguous(block, evaluation.values())),
+              sizeSectors());
+      BlockChecksums values = evaluation.values();
+      if (!evaluation.wrong().isEmpty() && mends(correction)) {
         subsystem.verifier().repair(copies, evaluation);
-        remaining = compare(copies, copies.mismatches(evaluation.values()));
       } else if (subsystem != null && (!found.isEmpty() || checksums.damage().isListed(range))) {
-        subsystem
-            .verifier()
-            .recordDamage(
-                copies,
-                evaluation.wrong().isEmpty()
-                    ? subsystem.verifier().evaluate(copies).values()
-                    : evaluation.values());
-      }
-      if (correction.isRepair() && !remaining.isEmpty()) {
-        correct(range, remaining, copies.images(), correction);
-        acceptDamage(range);
-      } else if (subsystem != null) {
-        if (correction.isRepair()) {
-          acceptDamage(range);
+        if (evaluation.wrong().isEmpty()) {
+          values = subsystem.verifier().evaluate(copies).values();
         }
+        subsystem.verifier().recordDamage(copies, values);
+      }
+      if (subsystem != null) {
         if (checksums.damage().isListed(range)) {
           // A new checksum would make damaged data look correct.
           checksums.damage().findings().damaged().ranges().forEach(common::clear);
@@ -338,97 +386,30 @@ public final class Scrubbing {
           checksums.updater().replaceWeakValues(subsystem, copies, expected);
         }
       }
-      return found;
+      return correction.isRepair() && !found.isEmpty()
+          ? resolve(copies, values, found, correction)
+          : new ScrubOutcome(found, 0, 0, 0);
     }
   }
 
-  /**
-   * Returns the sectors that differ between members, plus the sectors that hold the same wrong data
-   * on all members.
-   *
-   * @param wrong the members that do not match their checksums, by block
-   */
-  private List<Mismatch> compare(
-      MemberRangeBuffers copies, SortedMap<Long, List<MirrorLeg>> wrong) {
-    List<Mismatch> found = new ArrayList<>();
-    if (wrong.isEmpty() && copies.areEqual()) {
-      return found;
-    }
-    SectorRange range = copies.range();
-    for (long sector = range.start(); sector < Math.min(range.end(), sizeSectors()); sector++) {
-      long block = sector * SectorRange.SECTOR_BYTES / ChecksumArea.BLOCK_BYTES;
-      var next =
-          new Mismatch(
-              SectorRange.ofLength(sector, 1),
-              groups(sector - range.start(), copies.images()),
-              wrong.getOrDefault(block, List.of()).stream()
-                  .map(leg -> leg.member().disk())
-                  .collect(ImmutableList.toImmutableList()));
-      if (next.differs() || next.isUnresolved()) {
-        Optional<Mismatch> merged =
-            found.isEmpty() ? Optional.empty() : found.getLast().joinedWith(next);
-        merged.ifPresentOrElse(one -> found.set(found.size() - 1, one), () -> found.add(next));
-      }
-    }
-    return found;
+  /** Returns whether a correction rewrites every copy that a checksum proves wrong. */
+  private static boolean mends(Correction correction) {
+    return !(correction instanceof Correction.Off) && sourceDisk(correction).isEmpty();
   }
 
-  /**
-   * Removes a repaired range from the record of damaged sectors. After a repair, the data in the
-   * range is accepted as correct, whichever copy it came from.
-   */
-  private void acceptDamage(SectorRange range) {
-    checksums.corruptionReporter().changeCounters().recordChange(range);
-    if (checksums.damage().isListed(range)) {
-      BadBlockLog all = BadBlockLog.of(range);
-      checksums.damage().compared(all, all, BadBlockLog.EMPTY, BadBlockLog.EMPTY);
-    }
-  }
-
-  private static ImmutableList<ImmutableList<String>> groups(
-      long sector, Map<MirrorLeg, ByteBuffer> images) {
-    Map<ByteBuffer, List<String>> groups = new LinkedHashMap<>();
-    images.forEach((leg, image) ->
-        groups
-            .computeIfAbsent(sector(image, sector), _ -> new ArrayList<>())
-            .add(leg.member().disk()));
-    return groups.values().stream()
-        .map(ImmutableList::copyOf)
-        .collect(ImmutableList.toImmutableList());
-  }
-
-  private static ByteBuffer sector(ByteBuffer image, long sector) {
-    return image.slice((int) sector * SectorRange.SECTOR_BYTES, SectorRange.SECTOR_BYTES);
-  }
-
-  private void correct(
-      SectorRange range,
-      List<Mismatch> mismatches,
-      Map<MirrorLeg, ByteBuffer> images,
-      Correction correction)
+  /** Repairs the differences that remain in the copies. */
+  private ScrubOutcome resolve(
+      MemberRangeBuffers copies, BlockChecksums values, List<Mismatch> found, Correction correction)
       throws IOException {
-    MirrorLeg source = source(range, images, correction);
-    SectorRange differing =
-        new SectorRange(mismatches.getFirst().range().start(), mismatches.getLast().range().end());
-    bitmap.startWrite(differing);
-    boolean reachedAllMembers = false;
-    try {
-      ByteBuffer good = images.get(source);
-      Runnable recordChecksums = interceptor.beforeWrite(range.startBytes(), good);
-      ParallelMemberIo.LegOperation toOthers =
-          leg -> {
-            if (leg.member() != source.member()) {
-              leg.member().write(range.startBytes(), good.duplicate(), WriteOption.NONE);
-            }
-          };
-      writes
-          .newWrite(range, MirroredWriteOperation.Durability.NONE, () -> {}, toOthers)
-          .runUntilAcknowledgeable();
-      recordChecksums.run();
-      reachedAllMembers = true;
-    } finally {
-      bitmap.endWrite(differing, reachedAllMembers);
-    }
+    DifferenceResolver.Result result = resolver.resolve(copies, values, source(copies, correction));
+    BadBlockLog left =
+        MismatchFinder.differing(MismatchFinder.find(copies, Map.of(), sizeSectors()))
+            .without(result.written());
+    return new ScrubOutcome(
+        found,
+        MismatchFinder.differing(found).without(left).sectors(),
+        left.intersection(result.undecided()).sectors(),
+        0);
   }
 
   private boolean isBadOn(String disk, SectorRange range) {
@@ -438,23 +419,20 @@ public final class Scrubbing {
             member.disk().equals(disk) && !member.canRead(range.startBytes(), range.lengthBytes()));
   }
 
-  private MirrorLeg source(
-      SectorRange range, Map<MirrorLeg, ByteBuffer> images, Correction correction)
-      throws ArrayException {
-    Optional<MirrorLeg> source =
-        switch (correction) {
-          case Correction.FromDisk from when !isBadOn(from.disk(), range) ->
-              images.keySet().stream()
-                  .filter(leg -> leg.member().disk().equals(from.disk()))
-                  .findFirst();
-          default ->
-              policy.choose(
-                  members.current(),
-                  range.startBytes() / ReadBalancingStrategy.UNIT_BYTES,
-                  !bitmap.isAnyNeeded(range),
-                  leg -> images.containsKey(leg) && !members.isFailing(leg.member()));
-        };
-    return source.orElseThrow(() ->
-        ArrayException.failed("sectors " + range + ": the member to repair from is not in sync"));
+  /** Returns the member that the operator has chosen, unless the range is in its bad-block log. */
+  private Optional<DifferenceResolver.Source> source(
+      MemberRangeBuffers copies, Correction correction) throws ArrayException {
+    Optional<String> disk = sourceDisk(correction).filter(name -> !isBadOn(name, copies.range()));
+    if (disk.isEmpty()) {
+      return Optional.empty();
+    }
+    for (MirrorLeg leg : copies.images().keySet()) {
+      if (leg.member().disk().equals(disk.get())) {
+        return Optional.of(
+            new DifferenceResolver.Source(leg, correction instanceof Correction.FromDisk));
+      }
+    }
+    throw ArrayException.failed(
+        "sectors " + copies.range() + ": the member to repair from is not in sync");
   }
 }

@@ -4,6 +4,7 @@ import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.Mismatch;
+import io.mirrorctl.core.array.ScrubOutcome;
 import io.mirrorctl.core.array.Scrubbing;
 import io.mirrorctl.core.array.internal.integrity.BackgroundChecksumUpdater;
 import io.mirrorctl.core.array.internal.integrity.DamageLog;
@@ -17,7 +18,7 @@ import java.util.OptionalLong;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 
-/** One check or repair of the whole array. */
+/** One check or repair of the whole array, or one salvage of its damaged blocks. */
 final class ScrubAction implements SyncThread.Action {
   private static final long CHECKPOINT_INTERVAL_NANOS = TimeUnit.SECONDS.toNanos(30);
 
@@ -35,6 +36,10 @@ final class ScrubAction implements SyncThread.Action {
   private final AtomicLong mismatchSectors = new AtomicLong();
   private long checksumErrorSectors;
   private long provenSectors;
+  private long repairedSectors;
+  private long undecidedSectors;
+  private long acceptedSectors;
+  private long visitedSectors;
   private long lastCheckpoint;
 
   /**
@@ -67,6 +72,10 @@ final class ScrubAction implements SyncThread.Action {
     return correction.isRepair() ? "repair" : "check";
   }
 
+  private boolean isSalvage() {
+    return correction instanceof Scrubbing.Correction.Accept;
+  }
+
   @Override
   public SyncProgress progress(boolean paused) {
     return new SyncProgress(
@@ -83,7 +92,10 @@ final class ScrubAction implements SyncThread.Action {
    * has to be run again.
    */
   Optional<ScrubReport> run(ClusterPort.Permit permit) throws IOException, InterruptedException {
-    ResyncWindowAnnouncer windows = thread.newWindowAnnouncer(permit, scrubbing::ahead);
+    scrubbing.prepare(correction); // The request may have waited for other nodes.
+    ResyncWindowAnnouncer windows =
+        thread.newWindowAnnouncer(
+            permit, isSalvage() ? (from, _) -> scrubbing.nextDamaged(from) : scrubbing::ahead);
     try {
       Optional<ScrubReport> report = check(permit, windows);
       checkpoint();
@@ -109,8 +121,9 @@ final class ScrubAction implements SyncThread.Action {
       throws IOException, InterruptedException {
     for (List<SectorRange> next = nextBatch(); !next.isEmpty(); next = nextBatch()) {
       List<SectorRange> batch = windows.enter(next);
-      ParallelRangeRunner.runAll(batch, range -> scrubbing.check(range, correction), env)
-          .forEach(mismatches -> mismatches.forEach(this::recordMismatch));
+      ParallelRangeRunner.runAll(batch, range -> scrubbing.scrub(range, correction), env)
+          .forEach(this::recordOutcome);
+      visitedSectors += SyncThread.totalSectors(batch);
       position = Math.min(batch.getLast().end(), scrubbing.sizeSectors());
       checksums.checkpoint();
       if (env.ticker().read() - lastCheckpoint >= CHECKPOINT_INTERVAL_NANOS) {
@@ -136,14 +149,21 @@ final class ScrubAction implements SyncThread.Action {
     return new ScrubReport(
         name(),
         complete,
-        position,
+        isSalvage() ? visitedSectors : position,
         mismatchSectors.get(),
         ImmutableList.copyOf(foundMismatches),
         checksumErrorSectors,
-        provenSectors);
+        provenSectors,
+        repairedSectors,
+        undecidedSectors,
+        acceptedSectors,
+        damage.summary().damagedSectors());
   }
 
   private List<SectorRange> nextBatch() throws IOException {
+    if (isSalvage()) {
+      return scrubbing.nextDamaged(position).stream().toList();
+    }
     if (HoleFinder.isAllowedBy(thread.speed()) && position < scrubbing.sizeSectors()) {
       Optional<SectorRange> hole =
           holes.stepAtStartOf(new SectorRange(position, scrubbing.sizeSectors()));
@@ -158,6 +178,13 @@ final class ScrubAction implements SyncThread.Action {
       next = scrubbing.next(next.end());
     }
     return batch;
+  }
+
+  private void recordOutcome(ScrubOutcome outcome) {
+    outcome.mismatches().forEach(this::recordMismatch);
+    repairedSectors += outcome.repairedSectors();
+    undecidedSectors += outcome.undecidedSectors();
+    acceptedSectors += outcome.acceptedSectors();
   }
 
   private void recordMismatch(Mismatch mismatch) {

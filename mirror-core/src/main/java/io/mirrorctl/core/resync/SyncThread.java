@@ -218,6 +218,7 @@ public final class SyncThread implements AutoCloseable {
   private CompletableFuture<ScrubReport> requestScrub(
       Scrubbing.Correction correction, OptionalLong resumeAt) throws IOException {
     array.scrubbing().validate(correction);
+    array.scrubbing().prepare(correction);
     SyncSpeedLimiter limiter = newLimiter();
     ScrubAction action = new ScrubAction(array, correction, resumeAt, limiter, this, env);
     ScrubRequest request = new ScrubRequest(action, new CompletableFuture<>());

@@ -60,7 +60,7 @@ final class SnapshotRules {
     if (!damage.damaged().isEmpty()) {
       throw refusal(
           id,
-          "the volume has damaged sectors, which mirrorctl detail %s lists; overwrite them, or restore the volume from an earlier snapshot"
+          "the volume has damaged sectors, which mirrorctl check %1$s --list shows; bring back any missing copy, overwrite them, or restore the volume from an earlier snapshot. To salvage the damaged data instead, run mirrorctl repair %1$s --accept"
               .formatted(id.volume()));
     }
     if (!damage.differing().isEmpty()) {

@@ -26,11 +26,11 @@ public enum EventKind {
   WRONG_DATA(
       Severity.CRITICAL,
       "The disks differ, and none matches its checksum. Reads of the affected blocks"
-          + " fail until a client overwrites them or you run `repair`."),
+          + " fail until a client overwrites them or you run `repair --accept`."),
   CHECKSUM_MISMATCH(
       Severity.CRITICAL,
-      "Data does not match its checksum, and no disk has a different copy. Clients"
-          + " receive the data. If it is correct, `repair` recomputes the checksum."),
+      "Data does not match its checksum, and no disk has a different copy. Reads of the affected"
+          + " blocks fail until a client overwrites them or you run `repair --accept`."),
   OVERRULED(
       Severity.CRITICAL,
       "Another owner uses the array, or its last in-sync disk was overwritten or swapped. Requests fail, and nothing more is written."),

@@ -35,7 +35,9 @@ interface IntegrityRequests {
 
   /**
    * Compares all members and, if requested, makes them identical. The operation stops when its
-   * client disconnects. Progress is reported as {@link SyncState}.
+   * client disconnects. Progress is reported as {@link SyncState}. Only the commands of earlier
+   * releases ask for a repair in this way; the node refuses to report success to them if the repair
+   * leaves anything unchanged.
    *
    * @param from the member to copy from; valid only if {@code repair} is set
    * @param mend whether a check rewrites data that checksums prove incorrect; nodes of earlier
@@ -51,9 +53,7 @@ interface IntegrityRequests {
     public Scrub {
       ArrayNameValidator.check(array);
       checkArgument(repair || from.isEmpty(), "a source member can be specified only for a repair");
-      checkArgument(
-          !(repair && mend),
-          "mend cannot be combined with a repair, which already resolves every mismatch");
+      checkArgument(!(repair && mend), "mend cannot be combined with a repair, which includes it");
     }
 
     /** Returns a request that only compares the members. */
@@ -62,19 +62,30 @@ interface IntegrityRequests {
     }
 
     /**
-     * Returns a request that makes the members identical. The request can name the member to copy
-     * from.
-     */
-    public static Scrub repairing(String array, Optional<String> from) {
-      return new Scrub(array, true, from, false);
-    }
-
-    /**
      * Returns a copy with the given setting for automatic repair. If automatic repair is enabled, a
      * check rewrites data that the checksums show to be incorrect.
      */
     public Scrub withMend(boolean value) {
       return new Scrub(array, repair, from, value);
+    }
+  }
+
+  /**
+   * Repairs the differences between the members, or salvages the damaged blocks. Nodes of earlier
+   * releases, whose repair overwrites copies without proof, reject this request.
+   *
+   * @param from the member whose copies are kept
+   * @param accept whether to salvage the damaged blocks instead of comparing the members
+   * @param force with {@code accept}, whether to proceed while a member is missing; otherwise,
+   *     whether {@code from} overrides checksums and majorities
+   */
+  @JsonTypeName("repair")
+  record Repair(String array, Optional<String> from, boolean accept, boolean force)
+      implements NodeRequest<RepairResult> {
+    public Repair {
+      ArrayNameValidator.check(array);
+      checkArgument(
+          !force || accept || from.isPresent(), "force requires a source member or accept");
     }
   }
 

@@ -43,6 +43,7 @@ public sealed interface NodeRequest<A>
         MemberRequests.Confirm,
         MemberRequests.Fail,
         IntegrityRequests.Scrub,
+        IntegrityRequests.Repair,
         IntegrityRequests.Check,
         IntegrityRequests.ConvertChecksums,
         IntegrityRequests.Damage,

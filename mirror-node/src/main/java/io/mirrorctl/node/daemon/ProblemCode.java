@@ -86,14 +86,14 @@ public enum ProblemCode {
       Severity.CRITICAL,
       Scope.ARRAY,
       null,
-      "Some blocks match their checksum on no disk.",
-      "Re-add any missing disk, and run `check --mend`. Restore the files that remain damaged from a backup, or accept their contents with `repair`."),
+      "Some blocks match their checksum on no disk, so reads of these sectors fail.",
+      "Bring back any missing copy, and run `check --mend`. Restore the files that remain damaged from a backup. As a last resort, salvage their data with `repair --accept`."),
   COPIES_DIFFER(
       Severity.CRITICAL,
       Scope.ARRAY,
       null,
       "The disks differ and have not been repaired.",
-      "Run `check --mend`. Where there is no checksum, choose the correct disk with `repair --from`."),
+      "Run `check --mend`. Where there is no checksum, `repair` keeps the data of a majority, and `repair --from` decides a tie."),
   MEMBER_AT_RISK(
       Severity.CRITICAL,
       Scope.NODE,

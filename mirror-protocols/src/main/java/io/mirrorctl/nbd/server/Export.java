@@ -134,7 +134,8 @@ final class Export {
 
   /**
    * Reads a random sector, because a particular sector may be slow. Only one such read runs at a
-   * time, so that a stalled device cannot tie up the server's connections.
+   * time, so that a stalled device cannot tie up the server's connections. A medium error counts as
+   * a response, because a damaged sector fails on every node.
    */
   void testRead(RandomGenerator random) throws IOException {
     if (testing.getAndSet(true)) {
@@ -144,6 +145,10 @@ final class Export {
       int sector = Math.max(512, device.blockSizes().minimum());
       long offset = random.nextLong(Math.max(1, device.sizeBytes() / sector)) * sector;
       device.read(offset, ByteBuffer.allocate(sector));
+    } catch (DeviceException e) {
+      if (e.failure() != IoFailure.MEDIUM) {
+        throw e;
+      }
     } finally {
       testing.set(false);
     }

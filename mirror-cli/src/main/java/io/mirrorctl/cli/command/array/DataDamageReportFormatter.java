@@ -129,14 +129,14 @@ final class DataDamageReportFormatter {
     return switch (kind) {
       case DAMAGED -> "are damaged: no disk matched the checksum";
       case DIFFERING -> "differ between the disks";
-      case UNCERTAIN -> "are uncertain: recovery chose between different copies without proof";
+      case UNCERTAIN -> "are uncertain: a recovery or a salvage kept a copy without proof";
     };
   }
 
-  private static String advice(String array, Kind kind) {
+  static String advice(String array, Kind kind) {
     return switch (kind) {
       case DAMAGED ->
-          "restore the damaged files from a backup; or accept the damage, which keeps one copy and discards the others: mirrorctl repair %s"
+          "reads of damaged sectors fail; bring back any missing copy, or restore the affected files from a backup. As a last resort, salvage the damaged data: mirrorctl repair %s --accept"
               .formatted(array);
       case DIFFERING ->
           "to repair the differences where checksums identify the correct copy: mirrorctl check %s --mend"

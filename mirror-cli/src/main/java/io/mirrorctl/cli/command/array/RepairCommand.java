@@ -1,5 +1,6 @@
 package io.mirrorctl.cli.command.array;
 
+import io.mirrorctl.node.daemon.RepairResult;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.resync.ScrubReport;
 import io.mirrorctl.node.answer.CommandException;
@@ -13,13 +14,15 @@ import picocli.CommandLine.Command;
 import picocli.CommandLine.Option;
 
 /**
- * The {@code repair} command, which compares all members of an array and overwrites the copies that
- * differ.
+ * The {@code repair} command, which overwrites the copies that are known to be wrong, or salvages
+ * damaged blocks.
  */
 @Command(
     name = "repair",
     description = {
-      "Compare all members and overwrite the copies that differ.",
+      "Compare all members and overwrite the copies that are proven wrong.",
+      "Each block is repaired from a copy that matches its checksum, or else from a majority of the disks.",
+      "Ties and damaged blocks stay unchanged, and the command then exits with status 4.",
       "Interrupting the command cancels the repair."
     })
 public final class RepairCommand extends ArraySubcommand {
@@ -28,31 +31,39 @@ public final class RepairCommand extends ArraySubcommand {
       names = "--from",
       paramLabel = "DISK",
       description =
-          "The disk with the correct data; differing copies on other disks are lost. By"
-              + " default, the source is the disk that matches the checksums or, failing that,"
-              + " the disk that currently serves reads. Without this option, sectors that have"
-              + " no valid copy keep returning errors.")
+          "The disk with the correct data; differing copies on other disks are lost. Blocks for"
+              + " which a checksum or a majority proves another copy stay unchanged. Without this"
+              + " option, sectors that are in the bad-block logs of all disks keep returning errors.")
   private Optional<String> from;
+
+  @Option(
+      names = "--accept",
+      description =
+          "Only salvage the blocks that are listed as damaged, so that reads return their possibly"
+              + " wrong data. Each keeps the copy of the --from disk, of the majority, or of the"
+              + " disk that serves reads. It gets a new checksum and is listed as uncertain, and"
+              + " the node saves the other copies.")
+  private boolean accept;
 
   @Option(
       names = "--force",
       description =
-          "With --from, copy even the blocks that fail their checksums, which destroys"
-              + " the correct copies. Without this option, the disks are compared first and such"
-              + " a repair is refused.")
+          "With --accept, proceed although a missing member may hold the correct data. Otherwise,"
+              + " with --from, copy even the blocks that a checksum or a majority proves wrong,"
+              + " which destroys the correct copies.")
   private boolean force;
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
-    if (force && from.isEmpty()) {
-      throw usage("--force requires --from");
+    if (force && from.isEmpty() && !accept) {
+      throw usage("--force requires --from or --accept");
     }
     Optional<String> source =
         from.isPresent()
             ? Optional.of(resolveMemberNames(console, from.get()).getFirst())
             : Optional.empty();
     try (var interruptHandler = new ScrubInterruptHandler(node(), array())) {
-      if (source.isPresent() && !force && hasChecksums(console, source.get())) {
+      if (source.isPresent() && !force && !accept && hasChecksums(console, source.get())) {
         ScrubResult before = sendWithProgress(console, NodeRequest.Scrub.checking(array()));
         if (!before.complete()) {
           console.print(ScrubReportFormatter.of(console, array(), before));
@@ -60,16 +71,48 @@ public final class RepairCommand extends ArraySubcommand {
         }
         rejectCorruptSource(array(), source.get(), before);
       }
-      ScrubResult result = sendWithProgress(console, NodeRequest.Scrub.repairing(array(), source));
-      console.print(ScrubReportFormatter.of(console, array(), result));
+      RepairResult result = request(console, source);
+      console.print(ScrubReportFormatter.of(console, array(), result, accept));
       source
-          .filter(disk -> hasProvenCorruption(disk, result))
+          .filter(disk -> force && hasProvenCorruption(disk, result.found()))
           .ifPresent(disk ->
               console.note(
                   "--from copied blocks from %s that failed their checksums; compare the affected"
                       + " files with a backup",
                   disk));
-      return interruptHandler.complete(result.complete() ? ExitCode.DONE : ExitCode.FAILED);
+      if (result.found().complete()) {
+        rejectRemainder(result, source);
+      }
+      return interruptHandler.complete(result.found().complete() ? ExitCode.DONE : ExitCode.FAILED);
+    }
+  }
+
+  private RepairResult request(Console console, Optional<String> source)
+      throws IOException, InterruptedException {
+    try {
+      return sendWithProgress(console, new NodeRequest.Repair(array(), source, accept, force));
+    } catch (CommandException e) {
+      if (e.code() != ExitCode.USAGE) {
+        throw e;
+      }
+      throw new CommandException(
+          ExitCode.FAILED,
+          "nothing was repaired, because the node runs an earlier release, whose repair can overwrite correct copies; restart the node with this release, and try again. Until then, mirrorctl check %s --mend repairs what checksums prove"
+              .formatted(array()));
+    }
+  }
+
+  private void rejectRemainder(RepairResult result, Optional<String> source)
+      throws CommandException {
+    if (accept && result.damagedBytes() > 0) {
+      throw new CommandException(
+          ExitCode.FAILED,
+          "some sectors remain damaged, because no disk can read them or because they were found during the salvage; repeat the command, and overwrite the sectors that mirrorctl check %s --list still shows"
+              .formatted(array()));
+    }
+    Optional<String> remainder = result.describeRemainder(array(), source);
+    if (remainder.isPresent()) {
+      throw new CommandException(ExitCode.PROTECTED, remainder.get());
     }
   }
 

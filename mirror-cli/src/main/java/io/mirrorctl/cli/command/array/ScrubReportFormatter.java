@@ -1,5 +1,6 @@
 package io.mirrorctl.cli.command.array;
 
+import io.mirrorctl.node.daemon.RepairResult;
 import static java.util.stream.Collectors.joining;
 
 import io.mirrorctl.cli.output.CommandOutputReport;
@@ -20,6 +21,61 @@ final class ScrubReportFormatter {
 
   static CommandOutputReport of(Console console, String array, ScrubResult result) {
     return console.isHumanReadable() ? text(array, result) : data(array, result, List.of());
+  }
+
+  /**
+   * Returns the report of a repair. The command's error gives the advice on what is left.
+   *
+   * @param isSalvage whether the repair has visited only the damaged blocks
+   */
+  static CommandOutputReport of(
+      Console console, String array, RepairResult result, boolean isSalvage) {
+    ScrubResult found = result.found();
+    CommandOutputReport.Builder report = CommandOutputReport.builder();
+    if (!console.isHumanReadable()) {
+      return report
+          .addAll(data(array, found, List.of()))
+          .data("repairedBytes", result.repairedBytes())
+          .data("undecidedBytes", result.undecidedBytes())
+          .data("acceptedBytes", result.acceptedBytes())
+          .addAll(DataDamageReportFormatter.totals(result.recorded()))
+          .build();
+    }
+    if (isSalvage) {
+      salvageLines(array, result).forEach(report::line);
+      return report.build();
+    }
+    report.addAll(findings(array, found, differences(found, result.repairedBytes(), "made equal")));
+    replacementAdvice(array, found).forEach(report::line);
+    return report.build();
+  }
+
+  private static List<String> salvageLines(String array, RepairResult result) {
+    ScrubResult found = result.found();
+    if (found.complete() && found.checkedBytes() == 0) {
+      return List.of(
+          "no sectors of %1$s are listed as damaged; to search for damage: mirrorctl check %1$s"
+              .formatted(array));
+    }
+    List<String> lines = new ArrayList<>();
+    lines.add(
+        "repair of %s %s: %s of listed blocks examined, %s accepted"
+            .formatted(
+                array,
+                found.complete() ? "done" : "interrupted",
+                ByteSize.format(found.checkedBytes()),
+                ByteSize.format(result.acceptedBytes())));
+    if (result.acceptedBytes() > 0) {
+      lines.add(
+          "the accepted blocks are readable, but their data may be wrong; mirrorctl check %1$s --list shows them as uncertain. Verify the affected files, and then clear the list: mirrorctl check %1$s --acknowledge"
+              .formatted(array));
+      result
+          .recorded()
+          .savedCopies()
+          .ifPresent(
+              directory -> lines.add("the copies that were not chosen are saved in " + directory));
+    }
+    return lines;
   }
 
   static CommandOutputReport of(Console console, String array, ConsistencyCheckResult result) {
@@ -73,6 +129,15 @@ final class ScrubReportFormatter {
   private static CommandOutputReport text(String array, ScrubResult result) {
     CommandOutputReport.Builder report =
         CommandOutputReport.builder()
+            .addAll(findings(array, result, differences(result, result.mendedBytes(), "repaired")));
+    advice(array, result).forEach(report::line);
+    return report.build();
+  }
+
+  private static CommandOutputReport findings(
+      String array, ScrubResult result, String differences) {
+    CommandOutputReport.Builder report =
+        CommandOutputReport.builder()
             .line(
                 "%s of %s %s: %s compared, %s%s"
                     .formatted(
@@ -80,41 +145,31 @@ final class ScrubReportFormatter {
                         array,
                         result.complete() ? "done" : "interrupted",
                         ByteSize.format(result.checkedBytes()),
-                        differences(result),
+                        differences,
                         checksumErrors(result)));
     result.mismatches().forEach(range -> report.line(text(range)));
-    advice(array, result).forEach(report::line);
     return report.build();
   }
 
-  private static boolean isRepair(ScrubResult result) {
-    return OfSync.REPAIR.matches(result.action());
-  }
-
-  private static String differences(ScrubResult result) {
+  private static String differences(ScrubResult result, long fixedBytes, String fixed) {
     if (result.mismatchBytes() == 0) {
       return "no differences";
     }
     String differing = ByteSize.format(result.mismatchBytes());
-    if (isRepair(result)) {
-      return differing + " differed and were made equal";
+    if (fixedBytes == result.mismatchBytes()) {
+      return differing + " differed and were " + fixed;
     }
-    if (result.mendedBytes() == result.mismatchBytes()) {
-      return differing + " differed and were repaired";
-    }
-    return result.mendedBytes() == 0
+    return fixedBytes == 0
         ? differing + " differ"
-        : "%s differed, of which %s were repaired"
-            .formatted(differing, ByteSize.format(result.mendedBytes()));
+        : "%s differed, of which %s were %s"
+            .formatted(differing, ByteSize.format(fixedBytes), fixed);
   }
 
   private static String checksumErrors(ScrubResult result) {
     return result.checksumErrorBytes() == 0
         ? ""
-        : "; %s %s their checksums on no disk"
-            .formatted(
-                ByteSize.format(result.checksumErrorBytes()),
-                isRepair(result) ? "matched" : "match");
+        : "; %s match their checksums on no disk"
+            .formatted(ByteSize.format(result.checksumErrorBytes()));
   }
 
   private static String text(ScrubResult.Range range) {
@@ -131,38 +186,32 @@ final class ScrubReportFormatter {
     return sectors + "differ: " + groups + verdict;
   }
 
-  /** Returns advice on the findings. The list is empty if no finding is based on checksums. */
+  private static List<String> replacementAdvice(String array, ScrubResult result) {
+    return result.mismatches().stream()
+        .filter(range -> result.mendedBytes() > 0 && !range.matchesNowhere())
+        .flatMap(range -> range.wrong().stream())
+        .distinct()
+        .map(disk ->
+            "if %s returns corrupt data again, replace it: mirrorctl replace %s %s --with DISK"
+                .formatted(disk, array, ShellQuoter.quote(disk)))
+        .toList();
+  }
+
+  /** Returns advice on a check's findings. The list is empty if none is based on checksums. */
   private static List<String> advice(String array, ScrubResult result) {
-    List<String> advice = new ArrayList<>();
-    if (result.mendedBytes() > 0) {
-      result.mismatches().stream()
-          .filter(range -> !range.matchesNowhere())
-          .flatMap(range -> range.wrong().stream())
-          .distinct()
-          .forEach(disk ->
-              advice.add(
-                  "if %s returns corrupt data again, replace it: mirrorctl replace %s %s --with DISK"
-                      .formatted(disk, array, ShellQuoter.quote(disk))));
-    } else if (result.provenBytes() > 0 && !isRepair(result)) {
+    List<String> advice = new ArrayList<>(replacementAdvice(array, result));
+    if (result.mendedBytes() == 0 && result.provenBytes() > 0) {
       advice.add("to repair the corrupt blocks: mirrorctl check %s --mend".formatted(array));
     }
     if (result.checksumErrorBytes() > 0) {
-      advice.add(
-          isRepair(result)
-              ? "blocks without a correct copy now have new checksums, but may be damaged:"
-                  + " compare the affected files with a backup"
-              : ("restore the blocks without a correct copy from a backup; or accept the damage,"
-                      + " which keeps one copy and discards the others and the old checksums: mirrorctl"
-                      + " repair %s")
-                  .formatted(array));
+      advice.add(DataDamageReportFormatter.advice(array, DamageReport.Kind.DAMAGED));
     }
     if (!advice.isEmpty()
-        && !isRepair(result)
         && result.mismatches().stream().anyMatch(range -> range.wrong().isEmpty())) {
       advice.add(
           ("the other differences have no checksums; if you know which disk is correct,"
-                  + " select it with --from. Otherwise, this keeps the copy that serves reads and"
-                  + " overwrites the others: mirrorctl repair %s")
+                  + " select it with --from. Otherwise, this keeps the data on which a majority of"
+                  + " the disks agree, and changes nothing else: mirrorctl repair %s")
               .formatted(array));
     }
     return advice;

@@ -1,5 +1,7 @@
 package io.mirrorctl.node.daemon.commands;
 
+import io.mirrorctl.core.resync.ScrubReport;
+import io.mirrorctl.node.daemon.RepairResult;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.Scrubbing;
@@ -59,6 +61,50 @@ record DamageLogCommands(
       conversion.finish();
     }
     return result;
+  }
+
+  RepairResult repair(NodeRequest.Repair request, ControlServer.Listener listener)
+      throws IOException, InterruptedException {
+    RunningArray array = arrays.find(request.array());
+    Scrubbing.Correction correction = correction(request);
+    ScrubReport done = waits.awaitReport(array, array.sync().scrub(correction), listener);
+    if (done.complete()) {
+      array.mirror().damage().save();
+    }
+    return new RepairResult(
+        SyncWaitRequestHandler.result(done, correction),
+        done.repairedSectors() * SectorRange.SECTOR_BYTES,
+        done.undecidedSectors() * SectorRange.SECTOR_BYTES,
+        done.acceptedSectors() * SectorRange.SECTOR_BYTES,
+        report(array));
+  }
+
+  private static Scrubbing.Correction correction(NodeRequest.Repair request) {
+    if (request.accept()) {
+      return new Scrubbing.Correction.Accept(request.from(), request.force());
+    }
+    if (request.from().isEmpty()) {
+      return new Scrubbing.Correction.Repair();
+    }
+    return request.force()
+        ? new Scrubbing.Correction.FromDisk(request.from().get())
+        : new Scrubbing.Correction.FromDiskUnlessRefuted(request.from().get());
+  }
+
+  /**
+   * Serves a command that evaluates {@code --force} itself, and that takes every result to mean that
+   * the members are now equal and undamaged.
+   */
+  ScrubResult repairForEarlierCommand(NodeRequest.Scrub request, ControlServer.Listener listener)
+      throws IOException, InterruptedException {
+    Optional<String> from = request.from();
+    RepairResult result =
+        repair(new NodeRequest.Repair(request.array(), from, false, from.isPresent()), listener);
+    Optional<String> remainder = result.describeRemainder(request.array(), from);
+    if (remainder.isPresent()) {
+      throw ArrayException.refused(remainder.get());
+    }
+    return result.found();
   }
 
   DamageReport damage(NodeRequest.Damage request) throws IOException {

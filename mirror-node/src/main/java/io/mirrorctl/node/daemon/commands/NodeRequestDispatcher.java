@@ -211,7 +211,9 @@ public final class NodeRequestDispatcher {
       case NodeRequest.ChangeSectorSize r -> detail(management.changeSectorSize(r));
       case NodeRequest.ChangeChecksums r ->
           detailWithoutConfigNotice(management.changeChecksums(r));
-      case NodeRequest.Scrub r -> syncWaits.scrub(r, listener);
+      case NodeRequest.Scrub r ->
+          r.repair() ? damage.repairForEarlierCommand(r, listener) : syncWaits.scrub(r, listener);
+      case NodeRequest.Repair r -> damage.repair(r, listener);
       case NodeRequest.Check r -> damage.check(r, listener);
       case NodeRequest.ConvertChecksums r -> damage.convert(r, listener);
       case NodeRequest.Damage r -> damage.damage(r);

@@ -40,7 +40,8 @@ record SyncWaitRequestHandler(
   ScrubResult scrub(NodeRequest.Scrub request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     RunningArray array = arrays.find(request.array());
-    Scrubbing.Correction correction = correction(request);
+    Scrubbing.Correction correction =
+        request.mend() ? new Scrubbing.Correction.Mend() : new Scrubbing.Correction.Off();
     return awaitScrub(array, array.sync().scrub(correction), correction, listener);
   }
 
@@ -51,8 +52,15 @@ record SyncWaitRequestHandler(
       Scrubbing.Correction correction,
       ControlServer.Listener listener)
       throws IOException, InterruptedException {
+    return result(awaitReport(array, result, listener), correction);
+  }
+
+  /** Works like {@link #awaitScrub}, but returns the engine's report. */
+  ScrubReport awaitReport(
+      RunningArray array, CompletableFuture<ScrubReport> result, ControlServer.Listener listener)
+      throws IOException, InterruptedException {
     try {
-      return result(awaitReport(array, result, listener), correction);
+      return pollReport(array, result, listener);
     } finally {
       if (!result.isDone()) {
         array.sync().cancelScrub();
@@ -60,16 +68,7 @@ record SyncWaitRequestHandler(
     }
   }
 
-  private static Scrubbing.Correction correction(NodeRequest.Scrub request) {
-    if (!request.repair()) {
-      return request.mend() ? new Scrubbing.Correction.Mend() : new Scrubbing.Correction.Off();
-    }
-    return request.from().isPresent()
-        ? new Scrubbing.Correction.FromDisk(request.from().get())
-        : new Scrubbing.Correction.FromReader();
-  }
-
-  private ScrubReport awaitReport(
+  private ScrubReport pollReport(
       RunningArray array, CompletableFuture<ScrubReport> result, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     while (true) {
@@ -78,6 +77,9 @@ record SyncWaitRequestHandler(
       } catch (TimeoutException _) {
         reportProgress(array, listener);
       } catch (ExecutionException e) {
+        if (e.getCause() instanceof ArrayException refusal) {
+          throw refusal;
+        }
         throw new IOException(e.getCause().getMessage(), e.getCause());
       }
     }
@@ -195,11 +197,11 @@ record SyncWaitRequestHandler(
     return covered;
   }
 
-  private static ScrubResult result(ScrubReport report, Scrubbing.Correction correction) {
+  static ScrubResult result(ScrubReport report, Scrubbing.Correction correction) {
     long proven = report.provenSectors() * SectorRange.SECTOR_BYTES;
     boolean repairs =
         correction instanceof Scrubbing.Correction.Mend
-            || correction instanceof Scrubbing.Correction.FromReader;
+            || correction instanceof Scrubbing.Correction.Repair;
     return new ScrubResult(
         report.action(),
         report.complete(),

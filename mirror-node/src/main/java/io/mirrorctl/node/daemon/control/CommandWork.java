@@ -91,6 +91,7 @@ public record CommandWork(Kind kind, String subject, String watch) {
           onArray(Kind.AFTER_REBUILD, "the removal of the old member of ", r.array());
       case NodeRequest.Scrub r ->
           onArray(Kind.FOREGROUND, r.repair() ? "the repair of " : "the check of ", r.array());
+      case NodeRequest.Repair r -> onArray(Kind.FOREGROUND, "the repair of ", r.array());
       case NodeRequest.Check r -> onArray(Kind.FOREGROUND, "the check of ", r.array());
       case NodeRequest.CheckSnapshots r ->
           inStatus(Kind.FOREGROUND, "the check of the snapshots of " + r.array());

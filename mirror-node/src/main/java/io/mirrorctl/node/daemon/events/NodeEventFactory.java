@@ -113,12 +113,12 @@ public final class NodeEventFactory {
       case ArrayEvent.WrongData e ->
           context.plain(
               EventKind.WRONG_DATA,
-              "sectors %s differ between the disks, and none matches its checksum"
+              "sectors %s differ between the disks, and none matches its checksum, so reads of them fail"
                   .formatted(e.range()));
       case ArrayEvent.ChecksumMismatch e ->
           context.plain(
               EventKind.CHECKSUM_MISMATCH,
-              "sectors %s do not match their checksum, and no disk has other data"
+              "sectors %s do not match their checksum, and no disk has other data, so reads of them fail"
                   .formatted(e.range()));
       case ArrayEvent.ChecksumsVoid e -> context.plain(EventKind.CHECKSUMS_VOID, e.reason());
       case ArrayEvent.SyncStarted e -> context.sync(EventKind.SYNC_STARTED, e.action(), "started");

@@ -1,5 +1,7 @@
 package io.mirrorctl.node.daemon.failover;
 
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Timeouts;
@@ -62,8 +64,11 @@ final class ServedArrays implements FailoverCoordinator.Arrays {
         device.read(offset, ByteBuffer.allocate(sector));
         lastReadMillis.put(array, env.millis());
       }
-    } catch (IOException _) {
-      // The last successful read ages, which is the result that callers need.
+    } catch (IOException e) {
+      // A damaged sector fails on every node. After any other error, the last successful read ages.
+      if (DeviceException.kindOf(e) == IoFailure.MEDIUM) {
+        lastReadMillis.put(array, env.millis());
+      }
     } finally {
       reading.remove(array);
     }

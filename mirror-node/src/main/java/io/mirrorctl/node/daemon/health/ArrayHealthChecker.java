@@ -96,7 +96,7 @@ final class ArrayHealthChecker {
     RedundancyHealthCheck.findProblems(
         array, status, finding -> out.accept(mayBePlanned ? finding : finding.planned(false)));
     members.findProblems(status, pools, out);
-    findDamage(out);
+    findDamage(status, out);
     boolean outOfSpace = array.mirror().isOutOfSpace();
     RequestFailureTracker failures = array.clientDevice().failures();
     failures
@@ -139,18 +139,25 @@ final class ArrayHealthChecker {
                     .command("mirrorctl sync %s --resume", name)));
   }
 
-  private void findDamage(Consumer<HealthFinding> out) {
+  private void findDamage(ArrayStatus status, Consumer<HealthFinding> out) {
     DamagedSectorCounts damage = array.mirror().damage().summary();
     if (damage.damagedSectors() > 0) {
       out.accept(
           finding(
                   ProblemCode.DATA_DAMAGED,
-                  "%d sectors of %s do not match their checksum on any disk"
+                  "Reads of %d sectors of %s fail, because no disk has a copy that matches the checksum"
                       .formatted(damage.damagedSectors(), name))
               .advice(
-                  "Re-add any missing disk, and run mirrorctl check %s --mend. Restore the files that remain damaged from a backup. To accept their current contents permanently instead, run:"
-                      .formatted(name))
-              .command("mirrorctl repair %s", name));
+                  "%s Otherwise, restore the affected files from a backup; mirrorctl check %s --list shows the sectors. As a last resort, salvage the damaged data%s:"
+                      .formatted(
+                          status.degraded()
+                              ? "First bring back the missing copy, which may be intact."
+                              : "If a copy was missing and is back, run mirrorctl check %s --mend."
+                                  .formatted(name),
+                          name,
+                          status.degraded() ? " without that copy" : ""))
+              .command(
+                  "mirrorctl repair %s --accept" + (status.degraded() ? " --force" : ""), name));
     }
     if (damage.differingSectors() > 0) {
       HealthFinding differing =

@@ -1,6 +1,7 @@
 package io.mirrorctl.core.array.internal.integrity;
 
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.checksum.BlockChecksums;
 import io.mirrorctl.core.checksum.ChecksumFunction;
 import java.nio.ByteBuffer;
 import java.util.Collections;
@@ -29,6 +30,8 @@ import java.util.stream.Stream;
  * <p>Only a match with a valid checksum proves that the chosen copy is correct. Rules 2 and 3 are
  * safe only among in-sync members, because each in-sync member holds every flushed write. These two
  * rules must therefore never be applied to a member that is being rebuilt.
+ *
+ * <p>{@code repair} can leave a block unchanged, so it uses only a checksum and a majority.
  */
 final class RepairSourceSelector {
   private RepairSourceSelector() {}
@@ -41,6 +44,19 @@ final class RepairSourceSelector {
     return isAmbiguous(copies, checksum)
         ? Optional.empty()
         : matching(copies, checksum).findFirst();
+  }
+
+  /**
+   * Returns a member whose copy is the only one to match the checksum, or else is held by a strict
+   * majority. A majority proves nothing if the checksum refutes it.
+   */
+  static Optional<MirrorLeg> findProven(Map<MirrorLeg, ByteBuffer> copies, int checksum) {
+    Optional<MirrorLeg> voted =
+        majority(copies)
+            .filter(leg ->
+                checksum == BlockChecksums.NONE
+                    || ChecksumFunction.matches(checksum, copies.get(leg)));
+    return findMatching(copies, checksum).or(() -> voted);
   }
 
   /** Returns whether different copies match the checksum, which therefore proves nothing. */

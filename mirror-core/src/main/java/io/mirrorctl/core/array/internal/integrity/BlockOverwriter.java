@@ -1,0 +1,101 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
+
+import com.google.common.collect.Maps;
+import io.mirrorctl.core.array.internal.io.MemberWriteDispatcher;
+import io.mirrorctl.core.array.internal.io.MirroredWriteOperation;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MirrorLeg;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.block.WriteOption;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.stream.Collectors;
+
+/**
+ * Writes the copies that a repair has chosen to the other members. Like a client's write, such a
+ * write is recorded in the bitmap and replaces the checksums of its blocks.
+ *
+ * <p>Threading: any thread. The caller must hold the range lock and, if the array is shared, a
+ * resync window.
+ */
+public record BlockOverwriter(
+    WriteIntentBitmap bitmap,
+    MemberWriteDispatcher writes,
+    ChecksumIoInterceptor interceptor,
+    ArrayChecksumManager checksums) {
+
+  /** The copies of a range on the members that can read it. */
+  record Copies(SectorRange range, Map<MirrorLeg, ByteBuffer> images) {
+    /** Returns the range's part of each block that it touches, in ascending order. */
+    List<SectorRange> blocks() {
+      List<SectorRange> blocks = new ArrayList<>();
+      for (long at = range.start(); at < range.end(); at = blocks.getLast().end()) {
+        long block = at * SectorRange.SECTOR_BYTES / BLOCK_BYTES;
+        blocks.add(ChecksumBlockSectorConverter.sectorsOf(block).intersection(range));
+      }
+      return blocks;
+    }
+
+    /** Returns each member's copy of a part of the range. */
+    Map<MirrorLeg, ByteBuffer> of(SectorRange part) {
+      int start = (int) (part.startBytes() - range.startBytes());
+      return Maps.toMap(
+          images.keySet(), leg -> images.get(leg).slice(start, (int) part.lengthBytes()));
+    }
+  }
+
+  /** The member whose copy of some sectors is kept. */
+  record Choice(SectorRange sectors, MirrorLeg source) {
+    /** Appends this choice to a list in ascending order, or extends the last choice. */
+    void addTo(List<Choice> choices) {
+      long start = sectors.start();
+      if (!choices.isEmpty()
+          && choices.getLast().source.equals(source)
+          && choices.getLast().sectors.end() == start) {
+        start = choices.removeLast().sectors.start();
+      }
+      choices.add(new Choice(new SectorRange(start, sectors.end()), source));
+    }
+  }
+
+  /** Writes the chosen copy to each writable member that is not known to hold it. */
+  void write(Copies copies, Choice choice) throws IOException {
+    SectorRange range = choice.sectors();
+    Map<MirrorLeg, ByteBuffer> before = copies.of(range);
+    ByteBuffer data = before.get(choice.source());
+    Set<Member> holders =
+        Maps.filterValues(before, data::equals).keySet().stream()
+            .map(MirrorLeg::member)
+            .collect(Collectors.toSet());
+    bitmap.startWrite(range);
+    boolean reachedAllMembers = false;
+    try {
+      Runnable recordChecksums = interceptor.beforeWrite(range.startBytes(), data);
+      // The operation must run even if all members hold the data, because it ends the period of
+      // another node that is the sole writer.
+      writes
+          .newWrite(
+              range,
+              MirroredWriteOperation.Durability.NONE,
+              () -> {},
+              leg -> {
+                if (!holders.contains(leg.member())) {
+                  leg.member().write(range.startBytes(), data.duplicate(), WriteOption.NONE);
+                }
+              })
+          .runUntilAcknowledgeable();
+      recordChecksums.run();
+      reachedAllMembers = true;
+    } finally {
+      checksums.corruptionReporter().changeCounters().recordChange(range);
+      bitmap.endWrite(range, reachedAllMembers);
+    }
+  }
+}
