@@ -142,8 +142,14 @@ class HealthRemediesTest {
     NodeRig.overwrite(y, 4 << 20, "another");
     assertThat(node.run("check", "sums").code()).isOne();
     assertThat(node.run("status", "--test").code()).isOne();
-    node.applyRemedy(ProblemCode.DATA_DAMAGED, "8 sectors");
+    node.applyRemedy(ProblemCode.DATA_DAMAGED, "Reads of 8 sectors");
     node.succeed("status", "--test");
+
+    node.succeed("wait", "sums", "--for", "checksums");
+    node.succeed("fail", "sums", y);
+    NodeRig.overwrite(x, 5 << 20, "the last copy");
+    assertThat(node.run("check", "sums").code()).isOne();
+    node.applyRemedy(ProblemCode.DATA_DAMAGED, "Reads of 8 sectors");
   }
 
   private DiskServer serve(Path file) throws IOException {

@@ -110,8 +110,8 @@ public final class Scrubbing {
 
     /**
      * Makes the blocks that are listed as damaged readable, and visits no others. Unless a copy
-     * matches the checksum, the block gets a new checksum and is listed as uncertain, and the
-     * copies that it loses are archived.
+     * matches the checksum, the block gets a new checksum and is listed as uncertain, and a node
+     * saves the copies that it loses in its state directory.
      *
      * @param disk the member whose copy is kept; by default, that of the majority, or else that of
      *     the member that serves reads

@@ -268,7 +268,7 @@ final class ClusteredArrayRun {
   private CompletableFuture<?> repair(TestNode node) {
     history.add("repair by " + node);
     try {
-      return node.sync().scrub(new Scrubbing.Correction.FromReader());
+      return node.sync().scrub(new Scrubbing.Correction.Repair());
     } catch (IOException e) { // One is already running, or the node is being stopped.
       return CompletableFuture.failedFuture(e);
     }

@@ -215,7 +215,7 @@ class SharedBadBlocksTest {
   private static void repair(TestNode node) throws Exception {
     assertThat(
             node.sync()
-                .scrub(new Scrubbing.Correction.FromReader())
+                .scrub(new Scrubbing.Correction.Repair())
                 .get(TestTimeout.SECONDS, TimeUnit.SECONDS)
                 .complete())
         .isTrue();

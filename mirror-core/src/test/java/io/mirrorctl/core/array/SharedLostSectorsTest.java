@@ -202,9 +202,7 @@ class SharedLostSectorsTest {
     var report = two.sync().scrub(new Scrubbing.Correction.Off());
     assertThat(report.get(TestTimeout.SECONDS, TimeUnit.SECONDS).mismatches()).isEmpty();
     damaged.heal();
-    two.sync()
-        .scrub(new Scrubbing.Correction.FromReader())
-        .get(TestTimeout.SECONDS, TimeUnit.SECONDS);
+    two.sync().scrub(new Scrubbing.Correction.Repair()).get(TestTimeout.SECONDS, TimeUnit.SECONDS);
     assertThat(ArrayRig.superblock(fresh).bblogSize()).isZero();
     one.fail(0);
     assertReadableExcept(one);

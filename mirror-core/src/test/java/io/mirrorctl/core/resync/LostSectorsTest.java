@@ -160,7 +160,7 @@ class LostSectorsTest extends SyncTestBase {
       assertThat(mirror.sync().scrub(new Scrubbing.Correction.Off()).get().mismatches()).isEmpty();
       assertThat(member(mirror, fresh).badSectors()).isEqualTo(2);
       failingDisk.heal();
-      var _ = mirror.sync().scrub(new Scrubbing.Correction.FromReader()).get();
+      var _ = mirror.sync().scrub(new Scrubbing.Correction.Repair()).get();
       Awaitility.await().until(() -> member(mirror, fresh).badSectors() == 0);
       awaitInSync(mirror);
       mirror.array().members().fail(failingDisk.name());

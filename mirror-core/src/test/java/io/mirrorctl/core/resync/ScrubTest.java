@@ -74,7 +74,7 @@ class ScrubTest extends SyncTestBase {
   }
 
   @Test
-  void aRepairCopiesFromTheReadSourceOrFromTheSpecifiedDisk() throws Exception {
+  void aRepairCopiesFromTheMajorityOrFromTheSpecifiedDisk() throws Exception {
     List<SimDisk> disks = newDisks(3);
     try (LocalMirror mirror = assemble(disks)) {
       write(mirror, 0, 7, 6 * MIB);
@@ -82,11 +82,10 @@ class ScrubTest extends SyncTestBase {
       for (int unit = 0; unit < 6; unit++) {
         corrupt(disks.get(unit % 3), unit * 2048L + 9, 2, unit + 1);
       }
-      byte[] seen = read(mirror, 0, 6 * MIB);
-      ScrubReport repair = mirror.sync().scrub(new Correction.FromReader()).get();
+      ScrubReport repair = mirror.sync().scrub(new Correction.Repair()).get();
       assertThat(repair.mismatchSectors()).isEqualTo(12);
       assertEqualData(disks.get(0), disks.get(1), disks.get(2));
-      assertThat(read(mirror, 0, 6 * MIB)).isEqualTo(seen);
+      assertThat(read(mirror, 0, 6 * MIB)).isEqualTo(bytes(7, 6 * MIB));
 
       corrupt(disks.get(1), 77, 1, 0x55);
       mirror.sync().scrub(new Correction.FromDisk("disk1")).get();

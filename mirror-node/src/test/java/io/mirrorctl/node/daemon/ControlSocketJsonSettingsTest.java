@@ -31,6 +31,7 @@ class ControlSocketJsonSettingsTest {
         .containsEntry("change-blocks", LayoutRequests.ChangeLogicalBlocks.class)
         .containsEntry("change-checksums", IntegrityRequests.ChangeChecksums.class)
         .containsEntry("scrub", IntegrityRequests.Scrub.class)
+        .containsEntry("repair", IntegrityRequests.Repair.class)
         .containsEntry("sync", IntegrityRequests.Sync.class)
         .containsEntry("wait", ArrayRequests.Wait.class)
         .containsEntry("monitor", MonitoringRequests.Monitor.class)

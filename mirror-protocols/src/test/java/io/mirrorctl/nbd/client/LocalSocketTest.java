@@ -1,12 +1,16 @@
 package io.mirrorctl.nbd.client;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatCode;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.HostPrerequisites;
+import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.core.simulation.SimFault;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.server.ConnectedClient;
@@ -78,6 +82,21 @@ class LocalSocketTest {
       assertThat(tcp.connections()).isZero();
       assertThat(exports.clients("vol"))
           .containsExactly(new ConnectedClient(true, Optional.of(List.of("127.0.0.2:10809"))));
+    }
+  }
+
+  @Test
+  void aTestReadOfADamagedSectorCountsAsAResponse() throws IOException {
+    var disk = new SimDisk("damaged", BYTES);
+    exports.add("damaged", disk, "");
+    var damaged = new NbdUri(false, tcp.addresses().getFirst(), "damaged", Optional.empty());
+    try (var poller = new NbdExportPoller(damaged, NbdClientConfig.DEFAULT, env)) {
+      disk.inject(SimFault.everything(IoFailure.MEDIUM));
+      assertThatCode(poller::testRead).doesNotThrowAnyException();
+
+      disk.heal();
+      disk.inject(SimFault.everything(IoFailure.GONE));
+      assertThatThrownBy(poller::testRead).isInstanceOf(IOException.class);
     }
   }
 

@@ -1,12 +1,12 @@
 package io.mirrorctl.cli.command.array;
 
-import io.mirrorctl.node.daemon.RepairResult;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.resync.ScrubReport;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.RepairResult;
 import io.mirrorctl.node.daemon.ScrubResult;
 import java.io.IOException;
 import java.util.Optional;

@@ -1,15 +1,14 @@
 package io.mirrorctl.cli.command.array;
 
-import io.mirrorctl.node.daemon.RepairResult;
 import static java.util.stream.Collectors.joining;
 
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.node.answer.ByteSize;
-import io.mirrorctl.node.answer.ReportedState.OfSync;
 import io.mirrorctl.node.daemon.ConsistencyCheckResult;
 import io.mirrorctl.node.daemon.DamageReport;
+import io.mirrorctl.node.daemon.RepairResult;
 import io.mirrorctl.node.daemon.ScrubResult;
 import java.util.ArrayList;
 import java.util.List;

@@ -60,11 +60,13 @@ class CheckCommandTest {
     run(0, "assemble", "m", a, b);
 
     assertThat(run(1, "check", "m", "--list").out())
-        .contains("sectors 8..15 are damaged", b + " so far: 1", "mirrorctl repair m");
+        .contains("sectors 8..15 are damaged", b + " so far: 1", "mirrorctl repair m --accept");
     assertThat(run(1, "check", "m", "--acknowledge", "--json").json().get("damagedBytes").asLong())
         .isEqualTo(4096);
-    run(0, "repair", "m");
-    assertThat(run(0, "check", "m", "--list").out()).contains("no damage is recorded");
+    run(4, "repair", "m");
+    run(0, "repair", "m", "--accept");
+    assertThat(run(0, "check", "m", "--list").out()).contains("sectors 8..15 are uncertain");
+    assertThat(run(0, "check", "m", "--acknowledge").out()).contains("no damage is recorded");
   }
 
   @Test

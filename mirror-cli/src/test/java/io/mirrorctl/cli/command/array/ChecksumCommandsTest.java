@@ -1,6 +1,7 @@
 package io.mirrorctl.cli.command.array;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.cli.command.Cli;
@@ -14,11 +15,14 @@ import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.NewArray;
 import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScrubResult;
+import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
+import java.util.Optional;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.junit.jupiter.api.AfterEach;
@@ -114,7 +118,7 @@ class ChecksumCommandsTest {
   }
 
   @Test
-  void aBlockWithoutACorrectCopyFailsEachCheckUntilARepair() throws Exception {
+  void aBlockWithoutACorrectCopyFailsEachCheckUntilItIsAccepted() throws Exception {
     createWithChecksums();
     corrupt(a, 1, "same");
     corrupt(b, 1, "same");
@@ -127,13 +131,17 @@ class ChecksumCommandsTest {
             "1 KiB differed, of which 512 bytes were repaired; 8 KiB match their checksums on no disk",
             "sectors 8..15 do not match their checksum, and no disk has a different copy",
             "sectors 32..32 differ: %s / %s; none matches the checksum".formatted(a, b),
-            "mirrorctl repair m");
+            "mirrorctl repair m --accept");
     assertThat(detail().at("/checksums/unresolvedBlocks").asLong()).isEqualTo(2);
     assertThat(metric("mirrorctl_array_unresolved_blocks_total{array=\"m\"}")).isEqualTo(2);
     assertThat(expectFailure("check", "m", "--json").json().get("checksumErrorBytes").asLong())
         .isEqualTo(2 * BLOCK);
 
-    assertThat(succeed("repair", "m").out()).contains("now have new checksums");
+    String refusal = assertExitCode(4, rig.run("repair", "m")).err();
+    assertThat(refusal).contains("8 KiB remain damaged");
+    assertExitCode(4, rig.run("repair", "m", "--from", a, "--force"));
+    assertThat(succeed(advice(refusal, "repair .*")).out())
+        .contains("8 KiB accepted", "may be wrong");
 
     succeed("check", "m");
   }
@@ -161,6 +169,58 @@ class ChecksumCommandsTest {
         .contains(a + " that failed their checksums");
     assertThat(assertExitCode(2, rig.run("repair", "m", "--force")).err())
         .contains("requires --from");
+  }
+
+  @Test
+  void aTieIsLeftToTheOperatorAndAMajorityOnlyYieldsToForce() throws IOException {
+    Path c = rig.file("c", NodeRig.DISK_BYTES);
+    assertExitCode(0, Cli.run("create", "m", a, b, c, "--bitmap", "none", "--assume-clean"));
+    succeed("assemble", "m", a, b, c);
+    corrupt(a, 1, "one");
+    corrupt(b, 1, "other");
+    corrupt(a, 2, "outvoted");
+
+    Cli.Run tie = assertExitCode(4, rig.run("repair", "m"));
+    assertThat(tie.out()).contains("1 KiB differed, of which 512 bytes were made equal");
+    JsonNode left = assertExitCode(4, rig.run("repair", "m", "--json")).json();
+    assertThat(left.get("undecidedBytes").asLong()).isEqualTo(512);
+    succeed(advice(tie.err().replace("DISK", b.toString()), "repair .*"));
+    succeed("check", "m");
+
+    corrupt(a, 2, "outvoted");
+    assertThat(assertExitCode(4, rig.run("repair", "m", "--from", a)).err())
+        .contains("contradicts " + a, "--force");
+    expectFailure("check", "m");
+    succeed("repair", "m", "--from", a, "--force");
+    succeed("check", "m");
+  }
+
+  @Test
+  void aSalvageNeedsForceWhileAMemberIsMissing() throws IOException {
+    createWithChecksums();
+    succeed("fail", "m", b);
+    assertThat(succeed("repair", "m", "--accept").out()).contains("no sectors of m are listed");
+    corrupt(a, 1, "rot");
+    expectFailure("check", "m");
+
+    assertThat(assertExitCode(4, rig.run("repair", "m", "--accept")).err())
+        .contains("bring it back", "--force");
+    succeed("repair", "m", "--accept", "--force");
+
+    succeed("check", "m");
+  }
+
+  @Test
+  void theCommandOfAnEarlierReleaseIsToldWhatARepairHasLeft() throws Exception {
+    createWithChecksums();
+    var node = new NodeClient(rig.socket());
+    var request = new NodeRequest.Scrub("m", true, Optional.empty(), false);
+    corrupt(a, 1, "rot");
+    assertThat(node.call(request).mendedBytes()).isEqualTo(512);
+    corrupt(a, 1, "same");
+    corrupt(b, 1, "same");
+
+    assertThatThrownBy(() -> node.call(request)).hasMessageContaining("4 KiB remain damaged");
   }
 
   /** Returns the words after {@code mirrorctl} of a command that a text recommends. */
@@ -196,7 +256,9 @@ class ChecksumCommandsTest {
    */
   @Test
   void theAdviceForDifferencesWithoutChecksumsWorksAsPrinted() throws IOException {
-    rig.mirror();
+    Path c = rig.file("c", NodeRig.DISK_BYTES);
+    assertExitCode(0, Cli.run("create", "m", a, b, c, "--bitmap", "none", "--assume-clean"));
+    succeed("assemble", "m", a, b, c);
     corrupt(b, 1, "rot");
     var plain = new ScrubResult.Range(8, 8, List.of(List.of("a"), List.of("b")), List.of());
     var found = new ScrubResult("check", true, 1 << 20, 1024, List.of(plain), 0, 512, 0);

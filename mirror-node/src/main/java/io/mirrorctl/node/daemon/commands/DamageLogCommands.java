@@ -1,18 +1,18 @@
 package io.mirrorctl.node.daemon.commands;
 
-import io.mirrorctl.core.resync.ScrubReport;
-import io.mirrorctl.node.daemon.RepairResult;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.Scrubbing;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.DamageRecord;
+import io.mirrorctl.core.resync.ScrubReport;
 import io.mirrorctl.node.daemon.ConsistencyCheckResult;
 import io.mirrorctl.node.daemon.DamageReport;
 import io.mirrorctl.node.daemon.DamageReport.Kind;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.RepairResult;
 import io.mirrorctl.node.daemon.ScrubResult;
 import io.mirrorctl.node.daemon.arrays.OverwrittenCopyFileStore;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
@@ -92,8 +92,8 @@ record DamageLogCommands(
   }
 
   /**
-   * Serves a command that evaluates {@code --force} itself, and that takes every result to mean that
-   * the members are now equal and undamaged.
+   * Serves a command that evaluates {@code --force} itself, and that takes every result to mean
+   * that the members are now equal and undamaged.
    */
   ScrubResult repairForEarlierCommand(NodeRequest.Scrub request, ControlServer.Listener listener)
       throws IOException, InterruptedException {

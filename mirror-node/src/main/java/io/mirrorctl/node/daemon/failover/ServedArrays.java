@@ -1,8 +1,8 @@
 package io.mirrorctl.node.daemon.failover;
 
-import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.node.daemon.arrays.RunningArray;

@@ -51,29 +51,38 @@ public record BlockOverwriter(
     }
   }
 
-  /** The member whose copy of some sectors is kept. */
-  record Choice(SectorRange sectors, MirrorLeg source) {
+  /**
+   * The member whose copy of some sectors is kept.
+   *
+   * @param holders the members that already hold that copy
+   */
+  record Choice(SectorRange sectors, MirrorLeg source, Set<Member> holders) {
+    /** Chooses among the copies of one block. */
+    static Choice of(SectorRange block, Map<MirrorLeg, ByteBuffer> copies, MirrorLeg source) {
+      return new Choice(
+          block,
+          source,
+          Maps.filterValues(copies, copies.get(source)::equals).keySet().stream()
+              .map(MirrorLeg::member)
+              .collect(Collectors.toUnmodifiableSet()));
+    }
+
     /** Appends this choice to a list in ascending order, or extends the last choice. */
     void addTo(List<Choice> choices) {
       long start = sectors.start();
       if (!choices.isEmpty()
-          && choices.getLast().source.equals(source)
+          && choices.getLast().holders.equals(holders)
           && choices.getLast().sectors.end() == start) {
         start = choices.removeLast().sectors.start();
       }
-      choices.add(new Choice(new SectorRange(start, sectors.end()), source));
+      choices.add(new Choice(new SectorRange(start, sectors.end()), source, holders));
     }
   }
 
   /** Writes the chosen copy to each writable member that is not known to hold it. */
   void write(Copies copies, Choice choice) throws IOException {
     SectorRange range = choice.sectors();
-    Map<MirrorLeg, ByteBuffer> before = copies.of(range);
-    ByteBuffer data = before.get(choice.source());
-    Set<Member> holders =
-        Maps.filterValues(before, data::equals).keySet().stream()
-            .map(MirrorLeg::member)
-            .collect(Collectors.toSet());
+    ByteBuffer data = copies.of(range).get(choice.source());
     bitmap.startWrite(range);
     boolean reachedAllMembers = false;
     try {
@@ -86,7 +95,7 @@ public record BlockOverwriter(
               MirroredWriteOperation.Durability.NONE,
               () -> {},
               leg -> {
-                if (!holders.contains(leg.member())) {
+                if (!choice.holders().contains(leg.member())) {
                   leg.member().write(range.startBytes(), data.duplicate(), WriteOption.NONE);
                 }
               })

@@ -153,9 +153,9 @@ public record DamageSalvager(
             named.orElseGet(() ->
                 RepairSourceSelector.chooseUnverified(
                     candidates, reader, BlockChecksums.NONE, false));
-        new Choice(block, source).addTo(unproven);
+        Choice.of(block, candidates, source).addTo(unproven);
       } else if (!isOnAllMembers(candidates)) {
-        new Choice(block, matching.get()).addTo(proven);
+        Choice.of(block, candidates, matching.get()).addTo(proven);
       }
     }
     BadBlockLog accepted = BadBlockLog.of(unproven.stream().map(Choice::sectors).toList());
@@ -189,16 +189,17 @@ public record DamageSalvager(
   }
 
   private void archiveOtherCopies(Copies copies, Choice choice) {
-    Map<MirrorLeg, ByteBuffer> candidates = copies.of(choice.sectors());
-    candidates.forEach((leg, data) -> {
-      if (!data.equals(candidates.get(choice.source()))) {
-        checksums
-            .damage()
-            .discarded()
-            .add(
-                new OverwrittenCopyArchiver.Copy(
-                    leg.member().uuid(), choice.sectors(), data.duplicate()));
-      }
-    });
+    copies
+        .of(choice.sectors())
+        .forEach((leg, data) -> {
+          if (!choice.holders().contains(leg.member())) {
+            checksums
+                .damage()
+                .discarded()
+                .add(
+                    new OverwrittenCopyArchiver.Copy(
+                        leg.member().uuid(), choice.sectors(), data.duplicate()));
+          }
+        });
   }
 }

@@ -61,7 +61,8 @@ public record DifferenceResolver(BlockOverwriter overwriter, DamageLog damage) {
           && !isDamaged(block, candidates, checksum)) {
         choose(candidates, checksum, source)
             .ifPresentOrElse(
-                leg -> new Choice(block, leg).addTo(choices), () -> undecided.add(block));
+                leg -> Choice.of(block, candidates, leg).addTo(choices),
+                () -> undecided.add(block));
       }
     }
     for (Choice choice : choices) {

@@ -144,7 +144,7 @@ class ChecksumMismatchTest {
     rot(disks.get(0), 5, 1);
     rot(disks.get(1), 6, 1);
     try (LocalMirror mirror = assemble(disks)) {
-      scrub(mirror, new Correction.FromReader());
+      scrub(mirror, new Correction.Repair());
       assertThat(data(disks.get(0))).isEqualTo(content());
       assertThat(data(disks.get(1))).isEqualTo(content());
     }
@@ -192,9 +192,10 @@ class ChecksumMismatchTest {
       assertThat(read(mirror, 0, SIZE)).isEqualTo(data(disks.get(0)));
       assertThat(events).containsExactly(new ArrayEvent.ChecksumMismatch(FIFTH));
 
-      ScrubReport report = scrub(mirror, new Correction.FromReader());
+      ScrubReport report = scrub(mirror, new Correction.Repair());
       assertThat(report.checksumErrorSectors()).isEqualTo(8);
       assertThat(report.mismatchSectors()).isZero();
+      scrub(mirror, new Correction.Accept());
       assertThat(scrub(mirror, new Correction.Off()).mismatches()).isEmpty();
     }
   }

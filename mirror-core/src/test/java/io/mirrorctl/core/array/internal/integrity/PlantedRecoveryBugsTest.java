@@ -22,6 +22,22 @@ class PlantedRecoveryBugsTest {
     return Stream.of(
         new BugCase(
             PlantedBug.of(
+                "repair-P1: a repair decides a tie",
+                "core/array/internal/integrity/DifferenceResolver",
+                "return proven;",
+                "return proven.or(() -> copies.keySet().stream().findFirst());"),
+            "internal.integrity.RepairTest#eachBlockIsRepairedFromItsMajorityAndATieStays",
+            "P1"),
+        new BugCase(
+            PlantedBug.of(
+                "repair-P2: a repair gives a damaged block a new checksum",
+                "core/array/internal/integrity/DifferenceResolver",
+                "&& !isDamaged(block, candidates, checksum)",
+                ""),
+            "internal.integrity.RepairTest#aMajorityDoesNotDecideADamagedBlockThatHasLostItsChecksum",
+            "P2"),
+        new BugCase(
+            PlantedBug.of(
                 "source1: a resync ignores the last known checksum",
                 "core/array/internal/integrity/RepairSourceSelector",
                 ".or(() -> findMatching(copies, lastKnown))",

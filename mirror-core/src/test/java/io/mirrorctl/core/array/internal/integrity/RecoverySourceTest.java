@@ -263,7 +263,7 @@ class RecoverySourceTest {
   }
 
   @Test
-  void aRepairAcceptsTheDamage() throws IOException {
+  void onlyASalvageAcceptsTheDamage() throws IOException {
     bench.corrupt(0, 1, 8);
     bench.corrupt(1, 1, 9);
     bench.corrupt(1, 6, 9);
@@ -271,9 +271,13 @@ class RecoverySourceTest {
     bench.restart();
     assertThat(bench.array.damage().summary()).isEqualTo(new DamagedSectorCounts(8, 8, 0));
 
-    var _ = check(bench.array, new Correction.FromReader());
+    var _ = check(bench.array, new Correction.Repair());
     bench.restart();
-    assertThat(bench.array.damage().summary()).isEqualTo(new DamagedSectorCounts(0, 0, 0));
+    assertThat(bench.array.damage().summary()).isEqualTo(new DamagedSectorCounts(8, 0, 0));
+
+    var _ = check(bench.array, new Correction.Accept());
+    bench.restart();
+    assertThat(bench.array.damage().summary()).isEqualTo(new DamagedSectorCounts(0, 0, 8));
     assertThat(bench.findings().wrongBlocks().values()).containsExactly(1L);
   }
 
