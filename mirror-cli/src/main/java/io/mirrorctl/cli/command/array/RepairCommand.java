@@ -20,8 +20,8 @@ import picocli.CommandLine.Option;
 @Command(
     name = "repair",
     description = {
-      "Compare all members and overwrite the copies that are proven wrong.",
-      "Each block is repaired from a copy that matches its checksum, or else from a majority of the disks.",
+      "Overwrite the copies that are proven wrong.",
+      "All members are compared. Each block is repaired from a copy that matches its checksum, or else from a majority of the disks.",
       "Ties and damaged blocks stay unchanged, and the command then exits with status 4.",
       "Interrupting the command cancels the repair."
     })
