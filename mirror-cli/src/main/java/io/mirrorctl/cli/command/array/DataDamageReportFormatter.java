@@ -142,7 +142,7 @@ final class DataDamageReportFormatter {
           "to repair the differences where checksums identify the correct copy: mirrorctl check %s --mend"
               .formatted(array);
       case UNCERTAIN ->
-          "uncertain sectors are normal where a crash interrupted a write; verify the affected files, and then clear the list: mirrorctl check %s --acknowledge"
+          "uncertain sectors are normal where a crash interrupted a write, but salvaged ones may hold wrong data; verify the affected files, and then clear the list: mirrorctl check %s --acknowledge"
               .formatted(array);
     };
   }
