@@ -9,7 +9,6 @@ import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.versions.HostService;
 import io.mirrorctl.node.daemon.versions.HostServices;
-import io.mirrorctl.node.targets.TargetStatus;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
@@ -29,8 +28,8 @@ interface HostProcesses {
   /** Begins a reload; see {@link AttachmentReloader#reload}. */
   boolean reload(Supervisor supervisor) throws IOException, InterruptedException;
 
-  /** Returns the iSCSI targets of a node. */
-  List<TargetStatus> targets(NodeClient node) throws IOException, InterruptedException;
+  /** Sends a request to a node, and waits a limited time for the response. */
+  <A> A ask(NodeClient node, NodeRequest<A> request) throws IOException, InterruptedException;
 
   /** Returns the time of a monotonic clock. */
   long millis();
@@ -66,11 +65,12 @@ interface HostProcesses {
     }
 
     @Override
-    public List<TargetStatus> targets(NodeClient node) throws IOException, InterruptedException {
-      var query = new FutureTask<>(() -> node.call(new NodeRequest.Targets()));
+    public <A> A ask(NodeClient node, NodeRequest<A> request)
+        throws IOException, InterruptedException {
+      var query = new FutureTask<>(() -> node.call(request));
       env.io().execute(query);
       try {
-        return Await.response(query, nodeTimeout, "listing the iSCSI targets");
+        return Await.response(query, nodeTimeout, "querying the node");
       } finally {
         query.cancel(true);
       }

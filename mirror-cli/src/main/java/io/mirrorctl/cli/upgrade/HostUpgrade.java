@@ -79,6 +79,7 @@ final class HostUpgrade {
   private final Consumer<String> notes;
   private final InstallationCheck installation;
   private final ServerCheck settings;
+  private final DamageCheck damage;
   private final UnitRestarter restarter;
   private final AttachmentUpgrade attachments;
 
@@ -97,6 +98,7 @@ final class HostUpgrade {
       Path home,
       Optional<Duration> timeout,
       boolean dryRun,
+      boolean acceptsReadErrors,
       Consumer<Step> steps,
       Consumer<String> notes) {
     this.host = host;
@@ -106,6 +108,7 @@ final class HostUpgrade {
     this.notes = notes;
     this.installation = new InstallationCheck(host, home);
     this.settings = new ServerCheck(host, notes);
+    this.damage = new DamageCheck(processes, acceptsReadErrors, notes);
     this.restarter = new UnitRestarter(host, processes, timeout);
     this.attachments = new AttachmentUpgrade(processes, timeout);
   }
@@ -120,6 +123,9 @@ final class HostUpgrade {
       resume(unfinished.get());
     } else if (!dryRun) {
       restarter.clear();
+    }
+    if (kinds(outdatedServers()).contains(UpgradeTurn.Service.NODE)) {
+      damage.check(nodes);
     }
     if (dryRun) {
       previewServers(turn, unfinished);
@@ -231,6 +237,9 @@ final class HostUpgrade {
       turn.awaitPermission(kinds(left));
       // The operator may have stopped or restarted the service during the wait.
       if (isOutdated(next.unit())) {
+        if (next.kind() == UpgradeTurn.Service.NODE) {
+          checkDamageAgain(turn, nodes);
+        }
         InitiatorPaths paths =
             InitiatorPaths.of(
                 processes, next.kind() == UpgradeTurn.Service.NODE ? nodes : List.of());
@@ -238,6 +247,17 @@ final class HostUpgrade {
         startShutdownService();
         paths.awaitReturn(notes);
       }
+    }
+  }
+
+  /** The wait for the turn can be long, and a refusal must not keep the other hosts waiting. */
+  private void checkDamageAgain(UpgradeTurn turn, List<NodeClient> nodes)
+      throws IOException, InterruptedException {
+    try {
+      damage.check(nodes);
+    } catch (CommandException refusal) {
+      turn.finish();
+      throw refusal;
     }
   }
 

@@ -3,6 +3,7 @@ package io.mirrorctl.cli.upgrade;
 import com.google.common.collect.HashMultiset;
 import com.google.common.collect.Multiset;
 import com.google.common.collect.Multisets;
+import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.targets.TargetStatus;
 import java.io.IOException;
@@ -24,7 +25,7 @@ record InitiatorPaths(HostProcesses processes, List<NodeClient> nodes, Multiset<
     Multiset<String> sessions = HashMultiset.create();
     for (NodeClient node : nodes) {
       try {
-        for (TargetStatus target : processes.targets(node)) {
+        for (TargetStatus target : processes.ask(node, new NodeRequest.Targets())) {
           if (target.head().isEmpty() && target.heads().size() > 1) {
             target.sessions().forEach(one -> sessions.add(one.initiator() + " to " + target.iqn()));
           }

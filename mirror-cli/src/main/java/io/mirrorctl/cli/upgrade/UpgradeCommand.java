@@ -40,7 +40,7 @@ import picocli.CommandLine.Option;
           + " still use the replaced files.",
       "If the command is interrupted, run it again. It exits with status 2 if the installed"
           + " version rejects a setting, and with status 4 if the cluster cannot do without this"
-          + " host."
+          + " host, or if the restart would make reads of damaged sectors fail."
     },
     footer = {"", "Example: mirrorctl upgrade --dry-run", "         mirrorctl upgrade"})
 public final class UpgradeCommand extends Subcommand {
@@ -68,6 +68,13 @@ public final class UpgradeCommand extends Subcommand {
       description =
           "Proceed even if the cluster cannot do without this host. The hosts still take turns.")
   private boolean allowOutage;
+
+  @Option(
+      names = "--accept-read-errors",
+      description =
+          "Restart a node of release 0.6 even if its arrays have damaged sectors, whose reads then"
+              + " fail.")
+  private boolean acceptReadErrors;
 
   @Option(
       names = "--release",
@@ -132,7 +139,15 @@ public final class UpgradeCommand extends Subcommand {
           };
       try (var _ = lockOutSetup()) {
         HostUpgrade.Remainder left =
-            new HostUpgrade(host, processes, home, limit, dryRun.isGiven(), reporter, notes)
+            new HostUpgrade(
+                    host,
+                    processes,
+                    home,
+                    limit,
+                    dryRun.isGiven(),
+                    acceptReadErrors,
+                    reporter,
+                    notes)
                 .run(turn, nodes);
         console.print(report(steps, left));
         return left.hasServer() ? ExitCode.FAILED : ExitCode.DONE;

@@ -2,6 +2,11 @@ package io.mirrorctl.cli.upgrade;
 
 import io.mirrorctl.attach.AttachmentReloader.Supervisor;
 import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.ArraySummary;
+import io.mirrorctl.node.daemon.DamageReport;
+import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ServiceKind;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.versions.HostService;
@@ -57,6 +62,11 @@ final class SimulatedServices implements HostProcesses {
   boolean kill;
 
   boolean storesDescriptors = true;
+  boolean nodeResponds = true;
+  boolean verifiesReads;
+
+  /** The node's arrays, each with a finding that covers eight sectors. */
+  final Map<String, DamageReport.Kind> findings = new TreeMap<>();
 
   private long now;
 
@@ -179,8 +189,41 @@ final class SimulatedServices implements HostProcesses {
   }
 
   @Override
-  public List<TargetStatus> targets(NodeClient node) {
-    return targets.get();
+  @SuppressWarnings("unchecked") // Each response has the type that its request declares.
+  public <A> A ask(NodeClient node, NodeRequest<A> request) throws IOException {
+    if (!nodeResponds) {
+      throw new CommandException(ExitCode.NO_NODE, "no node answers");
+    }
+    Object response =
+        switch (request) {
+          case NodeRequest.Targets _ -> targets.get();
+          case NodeRequest.VerifiesReads _ when verifiesReads -> true;
+          case NodeRequest.Status _ ->
+              findings.keySet().stream().map(SimulatedServices::summary).toList();
+          case NodeRequest.Damage damage ->
+              new DamageReport(
+                  List.of(new DamageReport.Entry(findings.get(damage.array()), 8, 15)),
+                  Map.of(),
+                  0,
+                  Optional.empty());
+          default -> throw new CommandException(ExitCode.USAGE, "the node runs an older release");
+        };
+    return (A) response;
+  }
+
+  private static ArraySummary summary(String name) {
+    return new ArraySummary(
+        name,
+        Optional.empty(),
+        "clean",
+        false,
+        1 << 20,
+        2,
+        2,
+        "UU",
+        List.of(),
+        Optional.empty(),
+        Optional.empty());
   }
 
   @Override

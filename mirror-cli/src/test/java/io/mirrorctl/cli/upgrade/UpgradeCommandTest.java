@@ -9,6 +9,7 @@ import io.mirrorctl.core.block.LockFile;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.DamageReport;
 import io.mirrorctl.node.daemon.ServiceKind;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.targets.TargetStatus;
@@ -136,6 +137,51 @@ class UpgradeCommandTest {
     services.attach("db@a", 100, ServiceKind.ATTACH_SERVICE, true);
     assertThat(upgrade(0, "--dry-run")).isEmpty();
     assertThat(err).contains("mirrorctl detach db@a");
+  }
+
+  @Test
+  void damagedSectorsStopTheUpgradeUntilTheirReadErrorsAreAccepted() {
+    services.findings.put("db", DamageReport.Kind.DAMAGED);
+    services.findings.put("mail", DamageReport.Kind.DAMAGED);
+    services.findings.put("other", DamageReport.Kind.UNCERTAIN);
+
+    assertThat(upgrade(4, "--dry-run")).isEmpty();
+    assertThat(upgrade(4, "")).isEmpty();
+    assertThat(out + err)
+        .contains("db (8 sectors), mail (8 sectors).", "--mend", "--accept-read-errors")
+        .doesNotContain("other (");
+
+    assertThat(upgrade(0, "--accept-read-errors")).contains("restart mirrorctl@node");
+  }
+
+  @Test
+  void damageThatIsFoundDuringTheWaitStopsTheUpgradeAndEndsTheTurn() {
+    duringWait = () -> services.findings.put("db", DamageReport.Kind.DAMAGED);
+
+    assertThat(upgrade(4, "")).doesNotContain("restart mirrorctl@node").endsWith("finish");
+
+    duringWait = () -> {};
+    services.findings.clear();
+    assertThat(upgrade(0, "")).contains("restart mirrorctl@node");
+  }
+
+  @Test
+  void damageDoesNotStopARestartThatChangesNoRead() {
+    services.findings.put("db", DamageReport.Kind.DAMAGED);
+    node.installed = true;
+    assertThat(upgrade(0, "")).contains("restart mirrorctl-disk@a");
+
+    node.installed = false;
+    services.verifiesReads = true;
+    assertThat(upgrade(0, "")).contains("restart mirrorctl@node");
+  }
+
+  @Test
+  void aNodeThatCannotListItsDamageIsRestarted() {
+    services.nodeResponds = false;
+
+    assertThat(upgrade(0, "")).contains("restart mirrorctl@node");
+    assertThat(err).contains("damaged sectors could not be listed");
   }
 
   @Test

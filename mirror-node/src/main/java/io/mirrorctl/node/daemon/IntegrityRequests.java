@@ -101,6 +101,13 @@ interface IntegrityRequests {
   }
 
   /**
+   * Asks whether reads of damaged sectors fail on the node. Release 0.6, where they succeed,
+   * rejects this request as unknown.
+   */
+  @JsonTypeName("verifies-reads")
+  record VerifiesReads() implements NodeRequest.Query<Boolean> {}
+
+  /**
    * Queries the damage that is recorded for an array.
    *
    * @param acknowledge whether to clear the list of uncertain sectors and delete the saved copies

@@ -72,6 +72,7 @@ public sealed interface NodeRequest<A>
           ArrayRequests.Detail,
           ArrayRequests.Status,
           ArrayRequests.Wait,
+          IntegrityRequests.VerifiesReads,
           PoolRequests.Pools,
           PoolRequests.CurrentPools,
           PoolRequests.Schedules,

@@ -214,6 +214,7 @@ public final class NodeRequestDispatcher {
       case NodeRequest.Scrub r -> syncWaits.scrub(r, listener);
       case NodeRequest.Check r -> damage.check(r, listener);
       case NodeRequest.ConvertChecksums r -> damage.convert(r, listener);
+      case NodeRequest.VerifiesReads _ -> true;
       case NodeRequest.Damage r -> damage.damage(r);
       case NodeRequest.Sync r -> sync(r);
       case NodeRequest.Wait r -> detail(syncWaits.await(r, listener));
