@@ -7,6 +7,7 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
 
 /**
@@ -17,6 +18,16 @@ import java.util.Map;
 public final class KernelCheck {
   private static final String VERDICT = "KERNEL-CHECK ";
   private static final String OK = VERDICT + "ok ";
+
+  /** What the kernel does before a power cut. */
+  public enum Step {
+    /** It writes 1 MiB of the letter w to the start of the array. */
+    WRITE,
+    /** It completes any resync. */
+    RESYNC,
+    /** It receives no request for long enough to clear the bits that it does not need. */
+    IDLE
+  }
 
   private final List<Path> members;
   private final List<String> options = new ArrayList<>();
@@ -55,6 +66,11 @@ public final class KernelCheck {
   public KernelCheck writing() {
     options.add("-w");
     return this;
+  }
+
+  /** Cuts the power after a step that directly follows the assembly. */
+  public KernelCheck cutPowerAfter(Step step) {
+    return option("-k", step.name().toLowerCase(Locale.ROOT));
   }
 
   private KernelCheck option(String name, Object value) {

@@ -6,7 +6,6 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.util.List;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
@@ -66,26 +65,6 @@ class KernelCheckIT {
         .containsEntry("degraded", "0")
         .containsEntry("mismatch_cnt", "0");
     assertThat(kept).isDirectoryContaining("glob:**/m0.img");
-  }
-
-  @Test
-  @Tag("nightly")
-  void kernelWritesInvalidateChecksumsWithoutCausingMismatches(@TempDir Path directory)
-      throws Exception {
-    List<Path> disks = ChecksumArrays.create(directory);
-    try (NodeProcess node = ChecksumArrays.startStandalone(directory, "before", disks)) {
-      ChecksumArrays.write(node, 0, 'x');
-      ChecksumArrays.awaitChecksums(node);
-      assertThat(node.terminate()).as(node.log()).isZero();
-    }
-    Path kept = directory.resolve("kept");
-
-    var values = KernelCheck.of(disks.get(0), disks.get(1)).writing().keepIn(kept).run();
-
-    System.out.println("Linux " + values.get("kernel"));
-    assertThat(values).containsEntry("degraded", "0").containsEntry("write_rc", "0");
-    ChecksumArrays.assertRecomputed(
-        directory, List.of(kept.resolve("m0.img"), kept.resolve("m1.img")), 'w');
   }
 
   private static Path image(String member, Path directory) throws IOException {

@@ -445,6 +445,9 @@ public final class SuperblockWriter {
             .logicalBlockSize(sectorSize.logicalBlockSize())
             .newLayout(sectorSize.extension(checksumArea.isPresent() || checksumsPending).encode())
             .recoveryOffset(0)
+            // Clustered Linux md skips its updates of a superblock, and thus keeps the flags in
+            // utime, if this field holds MAX_SECTOR (does_sb_need_changing in md.c).
+            .reshapePosition(0)
             .cntCorrectedRead(own.cntCorrectedRead() + leg.member().takeCorrectedReads())
             .devRoles(roles);
     if (kind != BitmapKind.NONE) {

@@ -33,6 +33,7 @@ import io.mirrorctl.core.array.Scrubbing.Correction;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimFault;
 import java.io.IOException;
@@ -130,6 +131,25 @@ class ChecksumsTest {
       assertCovered(mirror, disks.get(0));
     }
     assertThat(superblock(disks.get(1).reopen()).keepsChecksums()).isTrue();
+  }
+
+  /**
+   * Clustered Linux md rewrites a superblock before its first write, and thereby clears the flag,
+   * only because the reshape position differs from MAX_SECTOR, which the kernel has in memory.
+   */
+  @Test
+  void aSuperblockWithTheFlagIsOneThatLinuxRewrites() throws IOException {
+    List<SimDisk> disks = covered(2);
+    for (SimDisk disk : disks) {
+      rewrite(disk, superblock -> superblock.reshapePosition(Superblock.MAX_SECTOR));
+    }
+
+    assemble(disks).close();
+
+    for (SimDisk disk : reopen(disks)) {
+      assertThat(superblock(disk).keepsChecksums()).isTrue();
+      assertThat(superblock(disk).reshapePosition()).isZero();
+    }
   }
 
   @Test
