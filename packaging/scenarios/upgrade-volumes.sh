@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154  # try-cluster defines the variables.
 # upgrade-volumes OLD.deb: three hosts are set up with release 0.5, with TLS and two volumes that have a snapshot each.
 # "vol" holds the PostgreSQL of the scenario "failover", and h3 writes to "files". While both are being written, the hosts
-# upgrade all at once and convert the checksums. Both volumes then return to their old snapshots. Finally, the rollback
+# upgrade all at once, which converts the checksums. Both volumes then return to their old snapshots. Finally, the rollback
 # of the database is undone, and a standby whose supervisor still runs 0.5 takes over.
 
 # shellcheck source=packaging/scenarios/upgrade-cluster.sh
@@ -63,9 +63,11 @@ upgrade_and_convert() {
   done
   await_standbys
   check_ledger
-  check_checksum_kind crc32c
 
-  expect_same_server "the checksums are converted" on h2 'mirrorctl check --all --convert'
+  for host in h1 h2; do
+    await "the conversion of the checksums on $host" on $host \
+      "mirrorctl examine --json /var/lib/mirrorctl-pools/sdb/{vol,files}.* | jq -e 'all(.[]; .checksums.kind == \"combined\")'"
+  done
   check_checksum_kind combined
   await_writes
   [[ $(attachment_identities) == "$before" && $(server) == "$old_server" ]] || fail "a mount or a service was restarted"

@@ -4,16 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.collect.ObjectArrays;
 import io.mirrorctl.core.TestTimeout;
-import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.DeviceAccess;
-import io.mirrorctl.core.block.FileDevice;
-import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.core.format.ChecksumArea;
-import io.mirrorctl.core.format.ChecksumCodec;
-import io.mirrorctl.core.format.ChecksumKind;
-import io.mirrorctl.core.format.MemberMetadata;
-import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -38,24 +29,6 @@ final class ChecksumArrays {
     Object[] always = {"create", "m", disks.get(0), disks.get(1), "--checksums", "--assume-clean"};
     MemberFiles.mirrorctl(ObjectArrays.concat(always, more, Object.class)).run();
     return disks;
-  }
-
-  /** Gives an array that has never run the label with which earlier releases create it. */
-  static void useCrc32c(Path... disks) throws IOException {
-    for (Path disk : disks) {
-      Superblock superblock = MemberFiles.superblock(disk);
-      long bytes = superblock.size() * SectorRange.SECTOR_BYTES;
-      long offset =
-          superblock.dataOffset() * SectorRange.SECTOR_BYTES + ChecksumArea.labelOffset(bytes);
-      try (BlockDevice device = FileDevice.open(disk, new DeviceAccess.Exclusive())) {
-        int slots = MemberMetadata.read(device).bitmapArea().orElseThrow().slots();
-        var area = new ChecksumArea(bytes, slots, ChecksumArea.MAX_VALUES_PER_PAGE);
-        ByteBuffer label = ByteBuffer.allocate(ChecksumArea.BLOCK_BYTES);
-        ChecksumCodec.encodeLabel(
-            label, superblock.setUuid(), new ChecksumCodec.Label(area, false, ChecksumKind.CRC32C));
-        device.write(offset, label, WriteOption.ONLY_DURABLE);
-      }
-    }
   }
 
   /** Starts a standalone node. */
@@ -103,6 +76,15 @@ final class ChecksumArrays {
     OptionalLong limit = OptionalLong.of(TestTimeout.AFTER.toMillis());
     return ClusterNodes.ask(
         node, new NodeRequest.Wait("m", NodeRequest.Wait.Until.CHECKSUMS, limit));
+  }
+
+  /** Waits until the array has no CRC-32C checksums, which its notices would mention. */
+  static void awaitConversion(NodeProcess node) {
+    ClusterNodes.eventually(
+        "the conversion",
+        () ->
+            ClusterNodes.detail(node).notices().stream()
+                .noneMatch(notice -> notice.contains("converted")));
   }
 
   static ScrubResult checkAndRepair(NodeProcess node) throws IOException, InterruptedException {

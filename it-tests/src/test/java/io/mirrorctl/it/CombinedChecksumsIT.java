@@ -154,15 +154,16 @@ class CombinedChecksumsIT {
         assertThat(node.terminate()).as(node.log()).isZero();
       }
       List<Path> members = members("m", xfs.directory());
+      assertThat(labelVersion(members.getFirst())).isEqualTo(1);
 
       try (NodeProcess node = start(Jvm.mirrorctl(), "n1", "--config", config)) {
         ClusterNodes.awaitExport(node);
-        assertThat(labelVersion(members.getFirst())).isEqualTo(1);
-        MemberFiles.mirrorctl("check", "m", "--convert", socket).run();
+        ChecksumArrays.awaitConversion(node);
         assertThat(labelVersion(members.getFirst())).isEqualTo(2);
         for (Path member : members) {
           assertLostWriteIsRepaired(node, member, block);
         }
+        MemberFiles.mirrorctl("check", "m", "--convert", socket).run();
         ClusterNodes.ask(node, new SnapshotChange.Create("m", "new"));
         MemberFiles.mirrorctl("export", "m@old", image, socket).run();
         assertThat(read(image, 0)).isEqualTo(block.current());
@@ -244,6 +245,9 @@ class CombinedChecksumsIT {
         ClusterNodes.eventually(
             "the conversion succeeds", () -> node.execute(CONVERT).found().complete());
         assertThat(labelVersion(members("m", files).getFirst())).isEqualTo(2);
+        ClusterNodes.eventually(
+            "the other volume is converted without a command",
+            () -> labelVersion(members("second", files).getFirst()) == 2);
         var _ = node.execute(VolumeChange.Create.of("third", SIZE).withPools("a"));
         assertThat(labelVersion(members("third", files).getFirst())).isEqualTo(2);
       }

@@ -77,7 +77,7 @@ class EmptyVolumeIT {
 
   @Repetition(of = "anEmptyVolumeIsAHoleAndCausesFewWrites")
   @Test
-  void theEarlierReleaseVerifiesTheSpaceThatThisOneHasAdded() throws Exception {
+  void spaceThatIsAddedToAVolumeOfTheEarlierReleaseIsVerified() throws Exception {
     List<String> old = ReleasedProgram.of(ReleasedProgram.FIFTH).command();
     try (NodeProcess node = start(old)) {
       ClusterNodes.ask(node, VolumeChange.Create.of("m", 2 * GIB).withPools("a", "b"));
@@ -88,6 +88,7 @@ class EmptyVolumeIT {
       ChecksumArrays.assertFilledWith(node, GIB, 'a');
       MemberFiles.mirrorctl("grow", "m", "--size=4G", "--socket=" + node.ready().socket()).run();
       ChecksumArrays.awaitChecksums(node);
+      ChecksumArrays.awaitConversion(node);
       assertThat(node.terminate()).as(node.log()).isZero();
     }
     try (var members =
@@ -96,7 +97,7 @@ class EmptyVolumeIT {
             file -> MemberFileName.tryParse(file.getFileName().toString()).isPresent())) {
       MemberFiles.corrupt(members.iterator().next(), 3 * GIB);
     }
-    try (NodeProcess node = start(old)) {
+    try (NodeProcess node = start(Jvm.mirrorctl())) {
       ChecksumArrays.assertFilledWith(node, GIB, 'a');
       assertThat(ChecksumArrays.checkAndRepair(node).mendedBytes()).isEqualTo(4096);
       assertThat(ClusterNodes.detail(node).checksums().orElseThrow().unresolvedBlocks()).isZero();

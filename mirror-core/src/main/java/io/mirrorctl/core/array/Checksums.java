@@ -2,6 +2,7 @@ package io.mirrorctl.core.array;
 
 import com.google.common.collect.ImmutableMap;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
+import io.mirrorctl.core.array.internal.integrity.AutomaticConversion;
 import io.mirrorctl.core.array.internal.integrity.BackgroundChecksumUpdater;
 import io.mirrorctl.core.array.internal.integrity.ChecksumConversion;
 import io.mirrorctl.core.format.ChecksumKind;
@@ -61,13 +62,19 @@ public final class Checksums {
   }
 
   /**
-   * Begins to convert the checksums to the combined kind.
+   * Begins to convert the checksums to the combined kind, without waiting for the sync thread to do
+   * so.
    *
    * @throws ArrayException if the array has no checksums or is degraded, or if a node or a pool
    *     server runs an earlier release
    */
   public ChecksumConversion beginConversion() throws IOException {
     return checksums.beginConversion();
+  }
+
+  /** Creates the state with which the sync thread converts the checksums in the background. */
+  public AutomaticConversion automaticConversion() {
+    return checksums.automaticConversion();
   }
 
   /** Returns the status of the checksums, or empty if the array has no checksums. */

@@ -37,6 +37,7 @@ public final class ChecksumCodec {
   private static final int AT_SLOTS = 48;
   private static final int AT_VALUES = 52;
   private static final int AT_FLAGS = 56;
+  private static final int AT_CONVERTED = 64;
   private static final int VERIFIES_ALL = 1;
   private static final int UNDECIDED = 2;
   private static final int CONVERTING = 4;
@@ -60,8 +61,19 @@ public final class ChecksumCodec {
    * The label block of a checksum area. An array has checksums enabled if a valid label is present.
    *
    * @param verifiesAll whether every read is verified, regardless of the cost
+   * @param convertedSectors the sector at which a conversion resumes; 0 for any other kind
    */
-  public record Label(ChecksumArea area, boolean verifiesAll, ChecksumKind kind) {}
+  public record Label(
+      ChecksumArea area, boolean verifiesAll, ChecksumKind kind, long convertedSectors) {
+    public Label {
+      convertedSectors = kind == ChecksumKind.CONVERTING ? Math.max(0, convertedSectors) : 0;
+    }
+
+    /** Creates a label that records no progress of a conversion. */
+    public Label(ChecksumArea area, boolean verifiesAll, ChecksumKind kind) {
+      this(area, verifiesAll, kind, 0);
+    }
+  }
 
   /**
    * The checksums of adjacent blocks.
@@ -129,6 +141,7 @@ public final class ChecksumCodec {
         (label.verifiesAll() ? VERIFIES_ALL : 0)
             | (label.kind() == ChecksumKind.UNDECIDED ? UNDECIDED : 0)
             | (label.kind() == ChecksumKind.CONVERTING ? CONVERTING : 0));
+    b.putLong(AT_CONVERTED, label.convertedSectors());
     MetadataBlockHeader.putChecksum(b, BLOCK_BYTES);
   }
 
@@ -148,7 +161,8 @@ public final class ChecksumCodec {
             new Label(
                 new ChecksumArea(arrayBytes, slots, b.getInt(AT_VALUES)),
                 (b.getInt(AT_FLAGS) & VERIFIES_ALL) != 0,
-                kindOf(b)));
+                kindOf(b),
+                b.getLong(AT_CONVERTED)));
   }
 
   private static ChecksumKind kindOf(ByteBuffer label) {

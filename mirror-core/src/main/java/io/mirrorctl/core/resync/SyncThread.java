@@ -26,8 +26,8 @@ import java.util.function.Supplier;
 
 /**
  * The background thread that keeps the members of one array identical. It copies data whenever a
- * resync or rebuild is needed, scrubs on request, and computes missing checksums when it is
- * otherwise idle. Actions run one at a time, within the speed limits.
+ * resync or rebuild is needed, scrubs on request, and computes missing checksums or converts old
+ * ones when it is otherwise idle. Actions run one at a time, within the speed limits.
  *
  * <p>Threading: the work runs on a dedicated thread. Any thread may call any method.
  */
@@ -55,6 +55,7 @@ public final class SyncThread implements AutoCloseable {
   private final ClusterPort cluster;
   private final Env env;
   private final ChecksumComputeAction checksumAction;
+  private final ChecksumConversionAction conversionAction;
   private final ReentrantLock lock = new ReentrantLock();
   private final Condition changed = lock.newCondition();
   private final CountDownLatch terminated = new CountDownLatch(1);
@@ -93,6 +94,7 @@ public final class SyncThread implements AutoCloseable {
     this.cluster = cluster;
     this.env = env;
     this.checksumAction = new ChecksumComputeAction(array, cluster.isShared(), this, env);
+    this.conversionAction = new ChecksumConversionAction(array, this, env);
   }
 
   /** Starts the thread. Does nothing for an array that was assembled read-only. */
@@ -120,15 +122,26 @@ public final class SyncThread implements AutoCloseable {
         currentAction == null
             && pendingScrub == null
             && (array.isReadOnly()
-                || (!array.sync().awaitsSpare() && hasNothingToCopy() && !checksumAction.isDue())));
+                || (!array.sync().awaitsSpare() && hasNothingToCopy() && !hasChecksumWork())));
   }
 
-  /** Works like {@link #isIdle}, but does not count the computation of checksums as work. */
+  /**
+   * Works like {@link #isIdle}, but does not count the computation or conversion of checksums as
+   * work.
+   */
   public boolean isSettled() {
     return locked(() ->
-        (currentAction == null || currentAction == checksumAction)
+        (currentAction == null || currentAction == checksumAction || isConverting())
             && pendingScrub == null
             && (array.isReadOnly() || (!array.sync().awaitsSpare() && hasNothingToCopy())));
+  }
+
+  private boolean isConverting() {
+    return locked(() -> currentAction == conversionAction);
+  }
+
+  private boolean hasChecksumWork() {
+    return checksumAction.isDue() || conversionAction.isDue();
   }
 
   private boolean hasNothingToCopy() {
@@ -306,6 +319,7 @@ public final class SyncThread implements AutoCloseable {
           failPendingScrub(new IOException("the check or repair failed: " + e, e));
           backOffFor(RETRY_DELAY_NANOS);
           checksumAction.pause();
+          conversionAction.pause();
         }
       }
     } catch (InterruptedException e) {
@@ -363,7 +377,7 @@ public final class SyncThread implements AutoCloseable {
   }
 
   private boolean areChecksumsDue() {
-    return !array.sync().isHeld() && hasNothingToCopy() && checksumAction.isDue();
+    return !array.sync().isHeld() && hasNothingToCopy() && hasChecksumWork();
   }
 
   /** Returns whether the computation of checksums has to yield to other work. */
@@ -395,7 +409,11 @@ public final class SyncThread implements AutoCloseable {
       return;
     }
     ClusterPort.Permit acquired;
+    boolean converts = checksumsOnly && !checksumAction.isDue();
     try {
+      if (converts && !conversionAction.prepare()) {
+        return;
+      }
       acquired = acquirePermit(checksumsOnly);
     } catch (IOException e) {
       logAndBackOff("sync", e);
@@ -419,7 +437,9 @@ public final class SyncThread implements AutoCloseable {
         backOffFor(RECHECK_DELAY_NANOS);
       } else if (request != null) {
         scrub(request, permit);
-      } else if (areChecksumsDue()) {
+      } else if (converts && areChecksumsDue()) {
+        convertChecksums(permit);
+      } else if (areChecksumsDue() && checksumAction.isDue()) {
         computeChecksums(permit);
       }
     } catch (IOException e) {
@@ -436,6 +456,23 @@ public final class SyncThread implements AutoCloseable {
     updateAndSignal(() -> currentAction = checksumAction);
     try (Closeable _ = array.checksums().work()::endTurn) {
       checksumAction.run(permit);
+    } finally {
+      updateAndSignal(() -> currentAction = null);
+    }
+  }
+
+  /** Runs one turn of the conversion. An error does not delay the other actions. */
+  private void convertChecksums(ClusterPort.Permit permit) throws InterruptedException {
+    updateAndSignal(() -> currentAction = conversionAction);
+    try {
+      conversionAction.run(permit);
+    } catch (IOException e) {
+      LOG.log(
+          Level.WARNING,
+          "the conversion of the checksums of {0} was interrupted, and will be retried: {1}",
+          array.name(),
+          e.getMessage());
+      conversionAction.pause();
     } finally {
       updateAndSignal(() -> currentAction = null);
     }
@@ -531,6 +568,7 @@ public final class SyncThread implements AutoCloseable {
   private void logAndBackOff(String what, IOException cause) {
     LOG.log(Level.WARNING, "{0} of {1} failed: {2}", what, array.name(), cause.getMessage());
     checksumAction.pause();
+    conversionAction.pause();
     backOffFor(RETRY_DELAY_NANOS);
   }
 
@@ -560,7 +598,8 @@ public final class SyncThread implements AutoCloseable {
       while (!shouldStop(scrub)
           && !array.sync().isHeld()
           && !permit.isWanted()
-          && !(paused && cluster.isShared())
+          && !mustYieldForPause()
+          && !(isConverting() && isOtherWorkWaiting())
           && (paused || (left > 0 && limits.equals(speed)))) {
         env.await(
             lock, changed, paused ? POLL_INTERVAL_NANOS : Math.min(left, POLL_INTERVAL_NANOS));
@@ -576,10 +615,10 @@ public final class SyncThread implements AutoCloseable {
   /**
    * Returns whether the running sync action must end because an operator has paused it on this
    * node. On a clustered array, a paused action has to end so that other nodes can copy data in the
-   * meantime.
+   * meantime. A paused conversion has to end so that other arrays can be converted.
    */
   boolean mustYieldForPause() {
-    return cluster.isShared() && isPaused();
+    return (cluster.isShared() || isConverting()) && isPaused();
   }
 
   private boolean shouldStop(boolean scrub) {

@@ -3,6 +3,7 @@ package io.mirrorctl.dlm.simulation;
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 
 import io.mirrorctl.core.array.ArrayEvent;
+import io.mirrorctl.core.array.ChecksumSupport;
 import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.Mismatch;
 import io.mirrorctl.core.array.Scrubbing;
@@ -63,6 +64,11 @@ final class ChecksumInvariantChecker {
   private byte[] savedContent = new byte[0];
 
   private int completedChecks;
+
+  /**
+   * Whether old checksums may be converted. This happens late, so that it coincides with faults.
+   */
+  private boolean isUpgraded;
 
   ChecksumInvariantChecker(SimulatedCluster cluster) {
     this.cluster = cluster;
@@ -146,8 +152,20 @@ final class ChecksumInvariantChecker {
         array.sync().scrub(new Scrubbing.Correction.Mend()), this::onScrubReport);
   }
 
-  /** Converts the checksums to the combined kind. Runs on a thread of the node. */
+  ChecksumSupport support() {
+    boolean converts = cluster.profile().faults().contains(SimulatedFaultType.CONVERT_CHECKSUMS);
+    return () -> converts && !isUpgraded ? List.of("a pool server") : List.of();
+  }
+
+  /**
+   * Converts the checksums to the combined kind, or leaves that to the background. Runs on a thread
+   * of the node.
+   */
   void convert(ClusterArray array) throws IOException {
+    isUpgraded = true;
+    if (random.nextInt(3) == 0) {
+      return;
+    }
     var conversion = array.array().checksums().beginConversion();
     ScrubReport report = Await.join(array.sync().scrub(new Scrubbing.Correction.Mend()));
     onScrubReport(report);

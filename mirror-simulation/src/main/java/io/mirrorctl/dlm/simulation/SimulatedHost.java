@@ -518,7 +518,10 @@ final class SimulatedHost {
           new ClusterNode.StartOptions(
               inSyncRecords,
               permission.degraded() == StartPermission.Degraded.IF_PROVEN,
-              ChecksumSupport.FULL,
+              cluster
+                  .checksums()
+                  .map(ChecksumInvariantChecker::support)
+                  .orElse(ChecksumSupport.FULL),
               reAddsAutomatically() ? Optional.of(_ -> true) : Optional.empty()));
     }
 

@@ -74,7 +74,7 @@ public final class CheckCommand extends NodeSubcommand {
   @Option(
       names = "--convert",
       description =
-          "Also convert CRC-32C checksums to the combined kind, which release 0.5 and earlier cannot use. This implies --mend and --restart.")
+          "Convert CRC-32C checksums now, instead of waiting for the node to do so in the background. This implies --mend and --restart.")
   private boolean convert;
 
   @Option(

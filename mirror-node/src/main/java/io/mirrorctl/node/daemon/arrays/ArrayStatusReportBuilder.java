@@ -77,7 +77,7 @@ public final class ArrayStatusReportBuilder {
                     .checksums()
                     .kind()
                     .filter(_ -> !status.readOnly())
-                    .flatMap(kind -> checksumNotice(array.name(), kind))
+                    .flatMap(ArrayStatusReportBuilder::checksumNotice)
                     .stream(),
                 configNotice.stream(),
                 DiskIoMethodStatus.ofProcess().notice().stream())
@@ -97,17 +97,15 @@ public final class ArrayStatusReportBuilder {
     return disk.disk() + ": " + (shown ? "" : cause + "; ") + disk.reason();
   }
 
-  private static Optional<String> checksumNotice(String array, ChecksumKind kind) {
+  private static Optional<String> checksumNotice(ChecksumKind kind) {
     return switch (kind) {
       case UNDECIDED, COMBINED -> Optional.empty();
       case CRC32C ->
           Optional.of(
-              "the checksums are CRC-32C, which misses some lost writes; once all hosts are upgraded, run mirrorctl check %s --convert"
-                  .formatted(array));
+              "the checksums are CRC-32C, which misses some lost writes; they are converted automatically once all members are in sync and no host runs release 0.5 or earlier");
       case CONVERTING ->
           Optional.of(
-              "the conversion of the checksums has not finished; if it was interrupted, run mirrorctl check %s --convert"
-                  .formatted(array));
+              "older checksums are being converted; this continues in the background while all members are in sync");
     };
   }
 

@@ -176,7 +176,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
     return IntStream.range(0, slots()).filter(s -> s != cluster.slot()).boxed().toList();
   }
 
-  private Optional<Label> findLabel() {
+  Optional<Label> findLabel() {
     return ChecksumStorage.readLabels(uuid, slots(), members.current()).stream().findFirst();
   }
 
@@ -409,10 +409,21 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
 
   /** Durably writes the label with at least the given kind, and then adopts that kind. */
   void writeLabel(ChecksumSubsystem active, ChecksumKind next) throws IOException {
+    boolean isConverting = active.table().kind() == ChecksumKind.CONVERTING;
+    writeLabel(
+        active, next, isConverting ? findLabel().map(Label::convertedSectors).orElse(0L) : 0);
+  }
+
+  /** Writes the label like the other overload, but with the given progress of the conversion. */
+  void writeLabel(ChecksumSubsystem active, ChecksumKind next, long convertedSectors)
+      throws IOException {
     labelLock.lock();
     try {
       ChecksumKind latest = latestKind(active).atLeast(next);
-      active.storage().writeLabel(Optional.of(new Label(active.area(), verifiesAll(), latest)));
+      active
+          .storage()
+          .writeLabel(
+              Optional.of(new Label(active.area(), verifiesAll(), latest, convertedSectors)));
       active.soleWriter().advanceKind(latest);
     } finally {
       labelLock.unlock();
@@ -435,9 +446,14 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
             ArrayException.failed(
                 "%1$s has no checksums to convert; mirrorctl grow %1$s --checksums on adds them"
                     .formatted(access.name())));
-    var conversion = new ChecksumConversion(this, active, cluster, members);
+    var conversion = new ChecksumConversion(this, active, cluster, members, this::runExclusively);
     conversion.begin();
     return conversion;
+  }
+
+  /** Implements {@link Checksums#automaticConversion}. */
+  public AutomaticConversion automaticConversion() {
+    return new AutomaticConversion(this, cluster, members, resyncCoordinator);
   }
 
   /** Implements {@link Checksums#turnOff}. */
