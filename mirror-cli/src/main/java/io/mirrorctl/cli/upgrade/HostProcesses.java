@@ -5,6 +5,7 @@ import io.mirrorctl.attach.AttachmentReloader.Supervisor;
 import io.mirrorctl.attach.SystemdDescriptorStore;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.versions.HostService;
@@ -71,6 +72,9 @@ interface HostProcesses {
       env.io().execute(query);
       try {
         return Await.response(query, nodeTimeout, "querying the node");
+      } catch (IOException e) {
+        // Callers recognize an older release by the exit status.
+        throw e.getCause() instanceof CommandException refusal ? refusal : e;
       } finally {
         query.cancel(true);
       }

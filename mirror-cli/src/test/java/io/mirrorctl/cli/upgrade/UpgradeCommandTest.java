@@ -1,15 +1,18 @@
 package io.mirrorctl.cli.upgrade;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.cli.turn.UpgradeTurn;
 import io.mirrorctl.cli.upgrade.SimulatedServices.Unit;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.LockFile;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.DamageReport;
+import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ServiceKind;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.targets.TargetStatus;
@@ -356,6 +359,16 @@ class UpgradeCommandTest {
 
       assertThat(InitiatorPaths.of(live, List.of(new NodeClient(socket))).sessions()).isEmpty();
     }
+  }
+
+  @Test
+  void aFailedRequestKeepsItsExitStatus() {
+    var live = new HostProcesses.Live(Env.system(), TestTimeout.AFTER);
+    var absent = new NodeClient(root.resolve("node.sock"));
+
+    assertThatThrownBy(() -> live.ask(absent, new NodeRequest.VerifiesReads()))
+        .isInstanceOfSatisfying(
+            CommandException.class, e -> assertThat(e.code()).isEqualTo(ExitCode.NO_NODE));
   }
 
   @Test
