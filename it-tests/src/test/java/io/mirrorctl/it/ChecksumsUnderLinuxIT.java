@@ -88,7 +88,11 @@ class ChecksumsUnderLinuxIT {
     assertChecksumsDescribe('w', 'y');
   }
 
-  /** Only the bits of the crashed nodes show that the stored checksums are outdated. */
+  /**
+   * Only the bits of the crashed nodes show that the stored checksums are outdated. An idle kernel
+   * keeps the flag, so it must keep those bits. It does so only if one slot has bits, because it
+   * overwrites its own slot with the bits of the others; see docs/protocols/checksums.md.
+   */
   @ParameterizedTest
   @CsvSource({"INTERNAL, RESYNC", "INTERNAL, IDLE", "CLUSTERED, RESYNC", "CLUSTERED, IDLE"})
   void linuxDoesNotHideTheWritesOfCrashedNodes(BitmapKind kind, Step step) throws Exception {
@@ -98,7 +102,7 @@ class ChecksumsUnderLinuxIT {
         2,
         (first, last) -> {
           ChecksumArrays.awaitChecksums(first);
-          ChecksumArrays.write(first, 0, 'x');
+          ChecksumArrays.write(step == Step.IDLE ? last : first, 0, 'x');
           ChecksumArrays.write(last, 8 * MIB, 'y');
           first.kill();
           last.kill();
