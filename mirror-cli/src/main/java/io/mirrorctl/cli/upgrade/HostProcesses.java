@@ -5,11 +5,11 @@ import io.mirrorctl.attach.AttachmentReloader.Supervisor;
 import io.mirrorctl.attach.SystemdDescriptorStore;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.versions.HostService;
 import io.mirrorctl.node.daemon.versions.HostServices;
-import io.mirrorctl.node.targets.TargetStatus;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
@@ -29,8 +29,8 @@ interface HostProcesses {
   /** Begins a reload; see {@link AttachmentReloader#reload}. */
   boolean reload(Supervisor supervisor) throws IOException, InterruptedException;
 
-  /** Returns the iSCSI targets of a node. */
-  List<TargetStatus> targets(NodeClient node) throws IOException, InterruptedException;
+  /** Sends a request to a node, and waits a limited time for the response. */
+  <A> A ask(NodeClient node, NodeRequest<A> request) throws IOException, InterruptedException;
 
   /** Returns the time of a monotonic clock. */
   long millis();
@@ -66,11 +66,15 @@ interface HostProcesses {
     }
 
     @Override
-    public List<TargetStatus> targets(NodeClient node) throws IOException, InterruptedException {
-      var query = new FutureTask<>(() -> node.call(new NodeRequest.Targets()));
+    public <A> A ask(NodeClient node, NodeRequest<A> request)
+        throws IOException, InterruptedException {
+      var query = new FutureTask<>(() -> node.call(request));
       env.io().execute(query);
       try {
-        return Await.response(query, nodeTimeout, "listing the iSCSI targets");
+        return Await.response(query, nodeTimeout, "querying the node");
+      } catch (IOException e) {
+        // Callers recognize an older release by the exit status.
+        throw e.getCause() instanceof CommandException refusal ? refusal : e;
       } finally {
         query.cancel(true);
       }
