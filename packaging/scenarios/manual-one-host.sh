@@ -40,7 +40,7 @@ check_tutorial() {
   type_tutorial "$(manual_block whole-disks.md '--with disk4')"
   type_tutorial "$(manual_block whole-disks.md 'add vol disk1')"
   type_tutorial "$(manual_block whole-disks.md '--size max')"
-  type_tutorial "$(manual_block whole-disks.md '--from disk4')"
+  type_tutorial "$(manual_block whole-disks.md 'check vol --mend')"
   type_tutorial "$(manual_block whole-disks.md '--checksums on')"
   type_tutorial "$(manual_block whole-disks.md 'stop vol --forget')"
   on h1 'mirrorctl compare /disks/disk[134]'
@@ -102,7 +102,6 @@ check_findings() {
   local sector inode
   step "a check finds a corrupt sector, and its file is identified"
   data_offset=$(on h1 'mirrorctl examine /dev/sdb --export' | sed -n 's/^MD_DATA_OFFSET=//p')
-  type_inline h1 checksums.md 'mirrorctl grow vol --verify-reads all'
   sector=$((8 * $(on h1 "debugfs -R 'bmap /d/report.pdf 0' $device")))
   inode=$(on h1 "debugfs -R 'stat /d/report.pdf' $device" | awk 'NR == 1 { print $2 }')
   corrupt /dev/sdb "$sector"

@@ -73,6 +73,7 @@ class BadBlocksIT {
             "--cluster",
             "c",
             "--bad-block-log",
+            "--no-checksums",
             "--assume-clean")
         .run();
     return disks;

@@ -80,7 +80,7 @@ final class ClustermdScenarios {
                 create MEMBERS --size 10M --assume-clean
                 both assemble MEMBERS
                 n1 grow --size max
-                expect resync
+                expect idle
                 lose n1
                 n2 grow --size 10M --force
                 """),

@@ -135,7 +135,7 @@ class ContainersIT {
             "-c",
             "truncate -s 64M /disks/a /disks/b &&"
                 + " mirrorctl create vol /disks/a /disks/b --cluster lab --assume-clean"
-                + " --bitmap-chunk 256K"));
+                + " --bitmap-chunk 256K --no-checksums"));
     Tool.of(command).run();
   }
 

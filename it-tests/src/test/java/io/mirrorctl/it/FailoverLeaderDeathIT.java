@@ -109,7 +109,7 @@ class FailoverLeaderDeathIT {
           for (String disk : disks) {
             Files.write(Path.of(disk), new byte[8 << 20]);
           }
-          var _ = node.create(NewArray.of("vol", disks).withAssumeClean());
+          var _ = node.create(NewArray.of("vol", disks).withAssumeClean().withoutChecksums());
           array = MdUuid.parse(node.detail("vol").uuid());
         } else {
           var _ = node.assemble("vol", disks);

@@ -146,7 +146,9 @@ class NeverWrittenIT {
     HostPrerequisites.requireRoot();
     HostPrerequisites.requirePrograms("losetup", "mkfs.ext4");
     Tool.of("truncate", "-s", "4T", disks.get(0), disks.get(1)).run();
-    MemberFiles.mirrorctl("create", "m", disks.get(0), disks.get(1), "--assume-clean").run();
+    MemberFiles.mirrorctl(
+            "create", "m", disks.get(0), disks.get(1), "--assume-clean", "--no-checksums")
+        .run();
     NodeProcess node = start(Jvm.mirrorctl(), "n1");
     try (NbdDevice client = ClusterNodes.connect(node)) {
       // The samples cover the start of an allocated range, but not its last byte.

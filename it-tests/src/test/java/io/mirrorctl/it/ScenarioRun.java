@@ -134,7 +134,7 @@ final class ScenarioRun {
   private void create(List<String> words) {
     var command = new ArrayList<>(List.of("create", array));
     words.forEach(word -> command.add(disk(word)));
-    command.addAll(List.of("--cluster", "c", "--bitmap-chunk", "256K"));
+    command.addAll(List.of("--cluster", "c", "--bitmap-chunk", "256K", "--no-checksums"));
     MemberFiles.runInProcess(command);
   }
 

@@ -138,7 +138,12 @@ class StoredStateIT {
     Build reader = writer.other();
     Path a = disk("m/a");
     Path b = disk("m/b");
-    tool(writer, "create", "m", a, b, "--cluster", "c", "--assume-clean").run();
+    var create =
+        new ArrayList<Object>(List.of("create", "m", a, b, "--cluster=c", "--assume-clean"));
+    if (writer == Build.CURRENT) {
+      create.add("--no-checksums"); // The release cannot share an array with combined checksums.
+    }
+    tool(writer, create.toArray()).run();
     try (EmbeddedZooKeeper zookeeper = SharedArrayNodes.zookeeper(directory.resolve("zk"))) {
       Object[] options = {
         "--cluster=c", "--session-timeout=20s", "--zookeeper", zookeeper.connectString()

@@ -22,6 +22,10 @@ public record ApiOptionNames(Map<Option, String> names) {
           Map.of(
               Option.FORCE,
               "create with NewArray.withForce()",
+              Option.ERASE,
+              "createWithErase",
+              Option.NO_CHECKSUMS,
+              "NewArray.withoutChecksums()",
               Option.SIZE,
               "NewArray.withSizeBytes"));
 

@@ -99,12 +99,12 @@ record DiskInspectionResult(List<Path> members, List<String> problems, boolean a
           allocated += extent.zero() ? 0 : extent.length();
           if (allocated > maxBytes) {
             throw ArrayException.refused(
-                "%s is too large to verify that it is blank; if it holds no data that you need, call LocalMirror.create once"
+                "%s is too large to verify that it is blank; if it holds no data that you need, call LocalMirror.createWithErase once"
                     .formatted(disk));
           }
           if (!extent.zero() && !isZero(device, offset, extent.length())) {
             throw ArrayException.refused(
-                "%s holds other data; check the path, or call LocalMirror.create to overwrite it"
+                "%s holds other data; check the path, or call LocalMirror.createWithErase to overwrite it"
                     .formatted(disk));
           }
           offset += extent.length();

@@ -100,7 +100,7 @@ public final class LocalMirror implements Mirror {
       for (Path disk : disks) {
         DiskInspectionResult.checkEmpty(disk, MAX_VERIFIED_BYTES);
       }
-      return create(spec, options);
+      return create(spec, false, options);
     }
     if (spec.sizeBytes() > 0 && disks.stream().allMatch(LocalMirror::isNewFile)) {
       return createFiles(spec, options);
@@ -154,7 +154,7 @@ public final class LocalMirror implements Mirror {
           e);
     }
     try {
-      return create(spec.withAssumeClean(), options);
+      return create(spec.withAssumeClean(), false, options);
     } catch (ArrayException e) {
       // If creation was refused to protect data, another process has already used the new files, so
       // they must not be deleted.
@@ -175,17 +175,26 @@ public final class LocalMirror implements Mirror {
    * Creates an array on existing files or block devices, and opens it. The disks are synchronized
    * in the background, unless {@link NewArray#withAssumeClean} is set.
    *
-   * @throws ArrayException if a disk holds data and {@link NewArray#withForce} is not set; nothing
-   *     has been written in that case
+   * @throws ArrayException if a disk holds data or was a member, and {@link NewArray#withForce} is
+   *     not set; nothing has been written in that case
    */
   public static LocalMirror create(NewArray spec) throws IOException {
-    return create(spec, ArrayOptions.DEFAULT);
+    return create(spec, false, ArrayOptions.DEFAULT);
   }
 
-  private static LocalMirror create(NewArray spec, ArrayOptions options) throws IOException {
+  /**
+   * Zeroes the disks, whatever they hold, and then works like {@link #create}. Zeroing a large disk
+   * can take hours. The array needs no resync.
+   */
+  public static LocalMirror createWithErase(NewArray spec) throws IOException {
+    return create(spec, true, ArrayOptions.DEFAULT);
+  }
+
+  private static LocalMirror create(NewArray spec, boolean erase, ArrayOptions options)
+      throws IOException {
     List<BlockDevice> devices = openDevices(pathsOf(spec), options);
     try {
-      ArrayCreation.plan(spec.on(devices, Optional.empty()), Env.system()).overwrite();
+      ArrayCreation.create(spec.on(devices, Optional.empty()), erase, Env.system());
     } catch (ArrayException e) {
       closeAll(devices, e);
       throw ApiOptionNames.CREATE.explain(e);

@@ -7,6 +7,7 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.NewArray;
 import java.io.IOException;
 import java.io.RandomAccessFile;
+import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import org.junit.jupiter.api.Tag;
@@ -46,6 +47,42 @@ class LocalMirrorTest {
       assertThat(mirror.array().status().members()).hasSize(2);
       assertThatThrownBy(() -> LocalMirror.create(wanted.withForce()))
           .hasMessageContainingAll(other, "in use");
+    }
+  }
+
+  @Test
+  void aNewArrayHasChecksumsUnlessTheyAreDeclined() throws IOException {
+    NewArray usual = NewArray.of("vol", directory + "/a", directory + "/b").withSizeBytes(1 << 20);
+    try (LocalMirror with = LocalMirror.open(usual);
+        LocalMirror without =
+            LocalMirror.create(NewArray.of("other", empty("c").toString()).withoutChecksums())) {
+      assertThat(with.sizeBytes()).isEqualTo(1 << 20);
+      assertThat(with.array().checksums().isEnabled()).isTrue();
+      assertThat(without.array().checksums().isEnabled()).isFalse();
+    }
+  }
+
+  @Test
+  void aFormerArrayIsKeptWholeByForceAndRemovedByErasure() throws IOException {
+    NewArray wanted = NewArray.of("vol", empty("a").toString(), empty("b").toString());
+    long last;
+    try (LocalMirror old = LocalMirror.create(wanted.withoutChecksums().withAssumeClean())) {
+      last = old.sizeBytes() - 1;
+      old.write(0, ByteBuffer.wrap(new byte[] {7}));
+      old.write(last, ByteBuffer.wrap(new byte[] {7}));
+    }
+    assertThatThrownBy(() -> LocalMirror.create(wanted)).hasMessageContaining("createWithErase");
+    ByteBuffer found = ByteBuffer.allocate(1);
+
+    try (LocalMirror recovered = LocalMirror.create(wanted.withForce().withAssumeClean())) {
+      recovered.read(last, found);
+      assertThat(found.get(0)).isEqualTo((byte) 7);
+    }
+    try (LocalMirror erased = LocalMirror.createWithErase(wanted)) {
+      erased.read(0, found.clear());
+      assertThat(found.get(0)).isZero();
+      assertThat(erased.array().checksums().isEnabled()).isTrue();
+      assertThat(erased.array().isNeverWritten()).isTrue();
     }
   }
 

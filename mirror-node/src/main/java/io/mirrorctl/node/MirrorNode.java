@@ -140,10 +140,22 @@ public final class MirrorNode implements Closeable {
    *     NewArray#withForce} is not set
    */
   public BlockDevice create(NewArray spec) throws IOException {
+    return create(spec, false);
+  }
+
+  /**
+   * Zeroes the disks, whatever they hold, and then works like {@link #create}. Zeroing a large disk
+   * can take hours. The array needs no resync.
+   */
+  public BlockDevice createWithErase(NewArray spec) throws IOException {
+    return create(spec, true);
+  }
+
+  private BlockDevice create(NewArray spec, boolean erase) throws IOException {
     return withApiErrorMessages(
         ApiOptionNames.CREATE,
         () -> {
-          node.create(spec);
+          node.create(spec, erase);
           return device(spec.name());
         });
   }

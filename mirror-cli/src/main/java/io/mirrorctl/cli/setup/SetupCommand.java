@@ -378,7 +378,7 @@ public final class SetupCommand extends Subcommand {
     } else if (previous.isEmpty() && !settings.witness()) {
       lines.add("To create a volume in pools, or an array of whole disks, run one of:");
       lines.add("  mirrorctl create NAME --size 10G");
-      lines.add("  mirrorctl create NAME DISK DISK --checksums --start");
+      lines.add("  mirrorctl create NAME DISK DISK --start");
     }
     if (options.join.isPresent() && majority && !dryRun.isGiven()) {
       lines.addAll(StandbyAdvice.lines(node(), settings.name()));

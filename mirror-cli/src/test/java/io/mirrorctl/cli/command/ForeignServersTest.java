@@ -100,7 +100,7 @@ class ForeignServersTest {
     assertThat(create(disk).code()).as("one for a single node").isZero();
     assertThat(create(disk, "--cluster", "c", "--force").code()).isZero();
     assertThat(Cli.run("zero-superblock", disk).code()).isZero();
-    assertThat(create(suggested, "--cluster", "c").code()).isZero();
+    assertThat(create(suggested, "--cluster", "c", "--erase").code()).isZero();
     assertThat(create(nbdkit("b", true), "--cluster", "c").code()).isZero();
   }
 
@@ -136,7 +136,7 @@ class ForeignServersTest {
   @Test
   void anArrayOnAForeignServerCannotBecomeShared() throws Exception {
     String disk = nbdkit("a", false);
-    assertThat(create(disk, "--assume-clean").code()).isZero();
+    assertThat(create(disk, "--assume-clean", "--no-checksums").code()).isZero();
     node.succeed("assemble", "m", disk);
     suggestedUri(node.run("grow", "m", "--bitmap", "clustered", "--dry-run"));
     suggestedUri(node.run("grow", "m", "--bitmap", "clustered"));

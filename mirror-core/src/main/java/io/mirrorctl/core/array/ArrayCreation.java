@@ -1,6 +1,7 @@
 package io.mirrorctl.core.array;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
+import static java.util.Comparator.comparingLong;
 
 import com.google.common.collect.ImmutableList;
 import com.google.common.collect.ImmutableSortedSet;
@@ -30,12 +31,15 @@ import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.format.content.DiskReuseDetector;
 import io.mirrorctl.core.format.content.ExistingDataDetector;
 import java.io.IOException;
+import java.lang.System.Logger.Level;
 import java.nio.ByteBuffer;
 import java.time.Instant;
 import java.util.Arrays;
+import java.util.Collections;
 import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
+import java.util.function.LongConsumer;
 import java.util.stream.IntStream;
 
 /**
@@ -43,6 +47,11 @@ import java.util.stream.IntStream;
  * {@link #write} carries out the plan.
  */
 public final class ArrayCreation {
+
+  private static final System.Logger LOG = System.getLogger(ArrayCreation.class.getName());
+
+  /** The smallest number of whole blocks that md accepts as the size of an array. */
+  private static final long MIN_BYTES_WITH_CHECKSUMS = 2 * ChecksumArea.BLOCK_BYTES;
 
   private static final int DAEMON_SLEEP_SECONDS = 5;
   private static final int MAX_SET_NAME_BYTES = 31;
@@ -69,7 +78,7 @@ public final class ArrayCreation {
    * @param logicalBlockSize the size in bytes of the smallest request that the array accepts. The
    *     value is a power of two from 512 to 4096, or 0 to use the block size of the disks. The size
    *     is also recorded for Linux 6.19 and later
-   * @param checksums which reads are verified, or empty for an array without checksums
+   * @param checksums empty for an array without checksums
    */
   public record Request(
       String setName,
@@ -127,6 +136,10 @@ public final class ArrayCreation {
      * each disk.
      */
     public Request withChecksums(Checksums.Verify reads) {
+      return withChecksums(Optional.of(reads));
+    }
+
+    private Request withChecksums(Optional<Checksums.Verify> value) {
       return new Request(
           setName,
           members,
@@ -142,7 +155,11 @@ public final class ArrayCreation {
           force,
           badBlockLog,
           logicalBlockSize,
-          Optional.of(reads));
+          value);
+    }
+
+    private ImmutableList<BlockDevice> disks() {
+      return ImmutableList.<BlockDevice>builder().addAll(members).addAll(spares).build();
     }
 
     /** Returns a copy in which the roles after those of the disks are vacant. */
@@ -259,7 +276,10 @@ public final class ArrayCreation {
   private final ImmutableList<BlockDevice> disks;
   private final ImmutableList<MemberLayout> layouts;
 
-  /** Whether the disks looked blank, so that the array receives the never-written mark. */
+  /** Whether the disks are zeroed first. */
+  private final boolean erases;
+
+  /** Whether the disks are blank or erased, so that the array receives the never-written mark. */
   private final boolean neverWritten;
 
   /** The smallest sector size to record in the superblock extension, or 0. */
@@ -274,6 +294,7 @@ public final class ArrayCreation {
       UUID setUuid,
       ImmutableList<BlockDevice> disks,
       ImmutableList<MemberLayout> layouts,
+      boolean erases,
       boolean neverWritten,
       int minSectorBytes,
       ChecksumKind checksumKind,
@@ -284,41 +305,92 @@ public final class ArrayCreation {
     this.setUuid = setUuid;
     this.disks = disks;
     this.layouts = layouts;
+    this.erases = erases;
     this.neverWritten = neverWritten;
     this.env = env;
   }
 
+  /**
+   * Creates an array for a caller of the Java API.
+   *
+   * @param erase whether to zero the disks; otherwise, {@link #sparingFormerData} applies
+   */
+  public static void create(Request request, boolean erase, Env env) throws IOException {
+    Request chosen = erase ? request : sparingFormerData(request);
+    plan(chosen, erase, env).overwrite();
+    if (!chosen.checksums().equals(request.checksums())) {
+      LOG.log(
+          Level.WARNING,
+          "{0} has no checksums, because they would overwrite data of the former array on its disks; if you do not need that data, call createWithErase",
+          request.setName());
+    }
+  }
+
+  /**
+   * Returns the request, but without checksums if they would overwrite data of a former array on
+   * the members. People create an array again to recover its data.
+   */
+  public static Request sparingFormerData(Request request) throws IOException {
+    checkRequest(request);
+    if (request.checksums().isEmpty() || request.bitmap() == BitmapKind.NONE) {
+      return request;
+    }
+    MemberLayout layout = layout(request, request.sizeSectors());
+    long fitting = Math.min(wholeBlocks(layout.size()), maxSectorsWithChecksums(layout));
+    return formerSectors(request, layout) > fitting
+        ? request.withChecksums(Optional.empty())
+        : request;
+  }
+
+  /** Returns how many sectors of the data area a former array has used, at most. */
+  private static long formerSectors(Request request, MemberLayout layout) throws IOException {
+    long end = layout.dataOffset();
+    for (BlockDevice member : request.members()) {
+      end = Math.max(end, ExistingDataDetector.arrayDataEnd(member, layout.dataOffset()));
+    }
+    return end - layout.dataOffset();
+  }
+
   /** Validates that the array can be created and computes its layout, without writing anything. */
   public static ArrayCreation plan(Request request, Env env) throws IOException {
+    return plan(request, false, env);
+  }
+
+  /**
+   * Plans like {@link #plan(Request, Env)}.
+   *
+   * @param erase whether {@link #overwrite} zeroes the whole disks, which may then hold any data.
+   *     Such an array needs no resync
+   */
+  public static ArrayCreation plan(Request request, boolean erase, Env env) throws IOException {
     checkRequest(request);
-    ImmutableList<BlockDevice> disks =
-        ImmutableList.<BlockDevice>builder()
-            .addAll(request.members())
-            .addAll(request.spares())
-            .build();
-    boolean neverWritten = !request.force();
+    ImmutableList<BlockDevice> disks = request.disks();
+    boolean neverWritten = erase || !request.force();
     for (BlockDevice disk : disks) {
       DiskSizeCompatibilityChecker.checkLogicalBlockSize(disk, request.logicalBlockSize());
-      checkEmpty(disk, request.force());
+      checkEmpty(disk, erase || request.force());
       InUseDiskGuard.check(disk, env);
       // An array that is created again on its former members still holds its data.
-      neverWritten &= !ExistingDataDetector.wasMember(disk);
+      if (!erase && ExistingDataDetector.wasMember(disk)) {
+        checkMayShowFormerData(request, disk);
+        neverWritten = false;
+      }
     }
-    long smallest = disks.stream().mapToLong(ArrayCreation::sectors).min().orElseThrow();
-    BlockDevice smallestDisk = smallestOf(disks, smallest);
-    MemberLayout layout = layout(request, smallest, request.sizeSectors(), smallestDisk);
+    MemberLayout layout = layout(request, request.sizeSectors());
     if (request.checksums().isPresent()) {
-      layout = layout(request, smallest, sizeWithChecksums(request, layout), smallestDisk);
+      long former = erase ? 0 : formerSectors(request, layout);
+      layout = layout(request, sizeWithChecksums(request, layout, former));
     }
     long unit = Math.max(unitSectors(disks), request.logicalBlockSize() / SectorRange.SECTOR_BYTES);
     if (layout.size() % unit != 0) {
-      layout = layout(request, smallest, layout.size() / unit * unit, smallestDisk);
+      layout = layout(request, layout.size() / unit * unit);
     }
     return new ArrayCreation(
         request,
         env.randomUuid(),
         disks,
         layoutsOf(disks, layout),
+        erase,
         neverWritten,
         0,
         ChecksumKind.UNDECIDED,
@@ -346,6 +418,7 @@ public final class ArrayCreation {
         uuid,
         disks,
         layoutsOf(disks, layout),
+        false,
         filled.isEmpty(),
         minSectorBytes,
         filled.orElse(ChecksumKind.UNDECIDED),
@@ -372,26 +445,42 @@ public final class ArrayCreation {
   /**
    * Returns the array size, in sectors, that leaves room for checksums on a member with the given
    * layout.
+   *
+   * @param formerSectors the size of a former array, which the default size includes if it can
    */
-  private static long sizeWithChecksums(Request request, MemberLayout layout)
+  private static long sizeWithChecksums(Request request, MemberLayout layout, long formerSectors)
       throws ArrayException {
     if (request.bitmap() == BitmapKind.NONE) {
       throw ArrayException.failed("checksums need a write-intent bitmap; omit --bitmap none");
     }
-    long maxBytes =
-        ChecksumArea.maxArrayBytes(
+    long max = maxSectorsWithChecksums(layout);
+    long usual =
+        ChecksumArea.defaultArrayBytes(layout.dataSize() * SectorRange.SECTOR_BYTES, layout.slots())
+            / SectorRange.SECTOR_BYTES;
+    long sectors =
+        request.sizeSectors() == 0
+            ? Math.clamp(wholeBlocks(formerSectors), usual, max)
+            : wholeBlocks(layout.size());
+    if (sectors > max || sectors * SectorRange.SECTOR_BYTES < MIN_BYTES_WITH_CHECKSUMS) {
+      throw ArrayException.failed(
+              "with checksums the array needs at least %dK, and the disks have room for %dK; change --size, use larger disks, or give up the checksums with --no-checksums"
+                  .formatted(MIN_BYTES_WITH_CHECKSUMS >> 10, max / 2))
+          .offering(ArrayException.Option.SIZE, ArrayException.Option.NO_CHECKSUMS);
+    }
+    return sectors;
+  }
+
+  private static long maxSectorsWithChecksums(MemberLayout layout) {
+    return ChecksumArea.maxArrayBytes(
             layout.dataSize() * SectorRange.SECTOR_BYTES,
             layout.slots(),
-            ChecksumArea.MAX_VALUES_PER_PAGE);
-    long requestedBytes =
-        request.sizeSectors() == 0 ? maxBytes : layout.size() * SectorRange.SECTOR_BYTES;
-    if (requestedBytes > maxBytes || requestedBytes < ChecksumArea.BLOCK_BYTES) {
-      throw ArrayException.failed(
-              "with checksums the array needs at least 4K, and the disks have room for %dK; change --size, or use larger disks"
-                  .formatted(maxBytes >> 10))
-          .offering(ArrayException.Option.SIZE);
-    }
-    return requestedBytes / SectorRange.SECTOR_BYTES;
+            ChecksumArea.MAX_VALUES_PER_PAGE)
+        / SectorRange.SECTOR_BYTES;
+  }
+
+  /** Rounds down, because a partial last block cannot have a checksum. */
+  private static long wholeBlocks(long sectors) {
+    return sectors - sectors % (ChecksumArea.BLOCK_BYTES / SectorRange.SECTOR_BYTES);
   }
 
   private static void checkName(String what, String name, int maxBytes) throws ArrayException {
@@ -402,12 +491,13 @@ public final class ArrayCreation {
     }
   }
 
-  private static MemberLayout layout(
-      Request request, long deviceSectors, long size, BlockDevice disk) throws ArrayException {
+  /** Returns the layout of the smallest disk. */
+  private static MemberLayout layout(Request request, long size) throws ArrayException {
+    BlockDevice disk = Collections.min(request.disks(), comparingLong(ArrayCreation::sectors));
     MemberLayout layout =
         requireFit(
             MemberLayout.plan(
-                deviceSectors, size, request.bitmap(), request.slots(), request.chunkBytes()),
+                sectors(disk), size, request.bitmap(), request.slots(), request.chunkBytes()),
             disk);
     return request.badBlockLog() ? requireFit(layout.withBadBlockLog(), disk) : layout;
   }
@@ -420,10 +510,6 @@ public final class ArrayCreation {
     return disks.stream()
         .mapToLong(disk -> disk.blockSizes().minimum() / SectorRange.SECTOR_BYTES)
         .reduce(1, Math::max);
-  }
-
-  private static BlockDevice smallestOf(List<BlockDevice> disks, long sectors) {
-    return disks.stream().filter(disk -> sectors(disk) == sectors).findFirst().orElseThrow();
   }
 
   private static long sectors(BlockDevice disk) {
@@ -443,10 +529,31 @@ public final class ArrayCreation {
     Optional<String> existingData = ExistingDataDetector.find(disk);
     if (existingData.isPresent() && !force) {
       throw ArrayException.refused(
-              "%s holds %s; use an empty disk, or back this one up first; --force overwrites it, and its contents are lost"
+              "%s holds %s; use an empty disk, or back this one up first; --erase zeroes it, whereas --force overwrites it only in part and lets the array show the rest; either way, its contents are lost"
                   .formatted(disk.name(), existingData.get()))
-          .offering(ArrayException.Option.FORCE);
+          .offering(ArrayException.Option.ERASE, ArrayException.Option.FORCE);
     }
+  }
+
+  /** A spare shows nothing, because it is rebuilt before it serves a read. */
+  private static void checkMayShowFormerData(Request request, BlockDevice disk)
+      throws ArrayException {
+    if (!request.force() && !request.assumeClean() && request.members().contains(disk)) {
+      throw ArrayException.refused(
+              "%s was a member of an array, whose data the new array would show; --erase zeroes the disks, and that data is lost; to keep it, use --force"
+                  .formatted(disk.name()))
+          .offering(ArrayException.Option.ERASE, ArrayException.Option.FORCE);
+    }
+  }
+
+  /** Returns the size of the largest disk if the disks are zeroed, and otherwise 0. */
+  public long erasedBytes() {
+    return erases ? DiskEraser.largestBytes(disks) : 0;
+  }
+
+  /** Returns whether the array starts without a resync. */
+  public boolean isClean() {
+    return erases || request.assumeClean();
   }
 
   /** Returns the UUID of the new array. */
@@ -482,8 +589,20 @@ public final class ArrayCreation {
    * array.
    */
   public void overwrite() throws IOException {
+    overwrite(_ -> {});
+  }
+
+  /**
+   * Works like {@link #overwrite()}.
+   *
+   * @param progress receives how many of the {@link #erasedBytes} are done
+   */
+  public void overwrite(LongConsumer progress) throws IOException {
     for (BlockDevice disk : disks) {
       eraseSuperblocks(disk);
+    }
+    if (erases) {
+      DiskEraser.erase(disks, layout().dataOffset() * SectorRange.SECTOR_BYTES, progress, env);
     }
     try {
       write();
@@ -515,8 +634,7 @@ public final class ArrayCreation {
     }
     Optional<BitmapArea> area = layout.bitmapArea();
     if (area.isPresent()) {
-      BitmapSlotInitializer.writeAll(
-          disk, area.get(), header(layout), request.assumeClean(), neverWritten);
+      BitmapSlotInitializer.writeAll(disk, area.get(), header(layout), isClean(), neverWritten);
     }
     Optional<OwnershipClaimArea> claims = layout.claimArea();
     if (claims.isPresent() && OwnershipClaimArea.supportsDevice(disk)) {
@@ -591,7 +709,7 @@ public final class ArrayCreation {
             .bblogOffset(layout.bblogOffset())
             .logicalBlockSize(sectorSize.logicalBlockSize())
             .newLayout(sectorSize.extension(request.checksums().isPresent()).encode())
-            .resyncOffset(request.assumeClean() ? Superblock.MAX_SECTOR : 0)
+            .resyncOffset(isClean() ? Superblock.MAX_SECTOR : 0)
             .devRoles(roles());
     if (layout.bitmapKind() != BitmapKind.NONE) {
       builder.with(SuperblockFeature.BITMAP_OFFSET).bitmapOffset(MemberLayout.BITMAP_OFFSET);

@@ -44,7 +44,9 @@ public final class ArrayException extends IOException {
     FORCE("--force"),
     READ_ONLY("--readonly"),
     SIZE("--size"),
-    NO_UNDO("--no-undo");
+    NO_UNDO("--no-undo"),
+    ERASE("--erase"),
+    NO_CHECKSUMS("--no-checksums");
 
     private final String flag;
 

@@ -718,7 +718,7 @@ public final class Members {
   }
 
   /**
-   * Returns the largest array size that the members allow, in sectors. The size of each disk is
+   * Returns the size of an array that fills the members, in sectors. The size of each disk is
    * measured again, in case the disk has grown.
    */
   public long largestSize() throws IOException {
@@ -726,19 +726,39 @@ public final class Members {
   }
 
   /**
-   * Sets the array's size on all nodes that use it.
+   * Sets the array's size on all nodes that use it. Any added space is zeroed first, which can take
+   * hours, while clients keep running.
    *
    * @param sectors the new size, at most {@link #largestSize}
    * @param force whether to allow shrinking, which loses the data beyond the new end
    * @param assumeClean whether the operator confirms that the added space is identical on all
-   *     members, so that it need not be copied
+   *     members; it is then not zeroed, and shows what the disks held
    */
   public void growSize(long sectors, boolean force, boolean assumeClean) throws IOException {
-    commandLock.run(() -> resizer.resize(sectors, force, assumeClean));
+    if (assumeClean || sectors <= members.current().sizeSectors()) {
+      commandLock.run(() -> resizer.resize(sectors, force, assumeClean));
+      return;
+    }
+    for (Growth growth = beginGrowth(sectors); !growth.isDone(); ) {
+      growth.step();
+    }
+  }
+
+  /** Begins to enlarge the array like {@link #growSize}, for a caller that drives the steps. */
+  public Growth beginGrowth(long sectors) throws IOException {
+    return new Growth(commandLock, resizer, resizer.beginGrowth(sectors));
   }
 
   /**
-   * Enlarges the array like {@link #growSize}, and makes the added space read as zeroes. Does
+   * Enlarges the array as Linux md does: the added space shows what one member held there, and is
+   * resynced.
+   */
+  public void growWithResync(long sectors) throws IOException {
+    commandLock.run(() -> resizer.resize(sectors, false, false));
+  }
+
+  /**
+   * Enlarges the array like {@link #growSize}, but zeroes the added space in a single step. Does
    * nothing if the array already has at least this size, so an interrupted call can be repeated.
    * I/O is paused while the space is zeroed, so the members should be sparse files.
    */

@@ -17,18 +17,22 @@ import java.util.stream.Stream;
 
 /**
  * The specification of a new array, for programs that create an array the way {@code mirrorctl
- * create} does. Disks that contain data are rejected, unless {@link #withForce} is set.
+ * create} does. Disks that contain data are rejected, unless {@link #withForce} is set or they are
+ * erased.
  *
  * @param name at most 31 letters, digits and {@code _ . -}
  * @param disks the members, which are existing files or block devices
  * @param spares the disks that replace failed members
- * @param sizeBytes the size to use on each disk, a multiple of 1024; 0 for all available space
+ * @param sizeBytes the size to use on each disk, a multiple of 1024; 0 for all available space.
+ *     With checksums, it is rounded down to a multiple of 4096
  * @param nodes the number of nodes that can use the array concurrently, 1 to 256. This value
  *     applies only if a cluster node creates the array; any other array is for one host
  * @param assumeClean whether to skip the initial resync because the disks are already identical,
  *     like newly created files
- * @param force whether to overwrite disks that hold data
- * @param checksums which reads are verified; empty for an array without checksums
+ * @param force whether to use disks that hold data, which the array can then show
+ * @param checksums empty for an array without checksums; the value has no effect. An array gets no
+ *     checksums if they would overwrite the data of a former array on its disks, unless the disks
+ *     are erased
  */
 public record NewArray(
     String name,
@@ -68,7 +72,7 @@ public record NewArray(
         nodes);
   }
 
-  /** Creates a specification without checksums. */
+  /** Creates a specification with checksums. */
   public NewArray(
       String name,
       List<String> disks,
@@ -77,10 +81,18 @@ public record NewArray(
       int nodes,
       boolean assumeClean,
       boolean force) {
-    this(name, disks, spares, sizeBytes, nodes, assumeClean, force, Optional.empty());
+    this(
+        name,
+        disks,
+        spares,
+        sizeBytes,
+        nodes,
+        assumeClean,
+        force,
+        Optional.of(Checksums.Verify.ALL));
   }
 
-  /** Returns the specification of an array that uses all the space on the given disks. */
+  /** Returns the specification of an array with checksums that fills the given disks. */
   public static NewArray of(String name, String... disks) {
     return new NewArray(
         name, List.of(disks), List.of(), 0, MemberLayout.DEFAULT_NODES, false, false);
@@ -120,21 +132,26 @@ public record NewArray(
     return new NewArray(name, disks, spares, sizeBytes, nodes, true, force, checksums);
   }
 
-  /** Returns a copy that allows existing data on the disks to be overwritten. */
+  /** Returns a copy that accepts disks with data, which is neither erased nor hidden. */
   public NewArray withForce() {
     return new NewArray(name, disks, spares, sizeBytes, nodes, assumeClean, true, checksums);
   }
 
   /**
-   * Returns a copy with checksums enabled. The checksums occupy a thousandth of each disk. Data
-   * that does not match its checksum is repaired from another disk.
+   * Returns a copy with checksums, which are the default. The checksums occupy a thousandth of each
+   * disk. Data that does not match its checksum is repaired from another disk.
    *
-   * @param reads which reads are verified; an array for several nodes accepts only {@code CACHED}
-   *     and does not verify any reads
+   * @param reads has no effect, because all reads are verified
    */
   public NewArray withChecksums(Checksums.Verify reads) {
     return new NewArray(
         name, disks, spares, sizeBytes, nodes, assumeClean, force, Optional.of(reads));
+  }
+
+  /** Returns a copy without checksums, whose clients can receive silently corrupted data. */
+  public NewArray withoutChecksums() {
+    return new NewArray(
+        name, disks, spares, sizeBytes, nodes, assumeClean, force, Optional.empty());
   }
 
   /** Returns the members, followed by the spares. */

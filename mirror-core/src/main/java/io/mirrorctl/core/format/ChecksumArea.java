@@ -42,6 +42,9 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
 
   private static final long MAX_PAGES = 1 << 28;
 
+  /** The number of slots for which an array that fills its disks leaves room. */
+  private static final int RESERVED_SLOTS = 8;
+
   public ChecksumArea {
     checkArgument(
         isValid(arrayBytes, slots, valuesPerPage),
@@ -80,6 +83,14 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
       }
     }
     return fits * BLOCK_BYTES;
+  }
+
+  /**
+   * Returns the size in bytes of an array that is to fill the given space. The array leaves room
+   * for more slots than it has, so that it can have checksums again after it has become clustered.
+   */
+  public static long defaultArrayBytes(long availableBytes, int slots) {
+    return maxArrayBytes(availableBytes, Math.max(slots, RESERVED_SLOTS), MAX_VALUES_PER_PAGE);
   }
 
   /**

@@ -112,7 +112,9 @@ class NewVolumeTest {
     try (MirrorArray array = ChecksumBench.assemble(files)) {
       long sectors = larger.sizeBytes() / SectorRange.SECTOR_BYTES;
       array.members().checkGrowZeroed(sectors);
-      assertThat(array.members().largestSize()).isEqualTo(sectors);
+      array.members().dryRun().growSize(sectors, false);
+      assertThatThrownBy(() -> array.members().dryRun().growSize(sectors + 8, false))
+          .hasMessageContaining("has room for " + sectors);
       assertThatThrownBy(() -> array.members().checkGrowZeroed(4 * sectors))
           .isInstanceOf(ArrayException.class);
       array.members().fail("b");

@@ -91,10 +91,7 @@ public final class DemoCommand extends Subcommand {
                   : demo.run(2, steps -> new NodeFailureScenario(inputFile, steps).run());
     }
     if (console.isHumanReadable()) {
-      console
-          .out()
-          .print(
-              checksums ? NEXT_STEPS.replace("create vol", "create --checksums vol") : NEXT_STEPS);
+      console.out().print(NEXT_STEPS);
       console.out().flush();
     } else {
       console.print(report);

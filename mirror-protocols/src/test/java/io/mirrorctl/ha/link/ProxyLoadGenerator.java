@@ -81,7 +81,9 @@ final class ProxyLoadGenerator implements Closeable {
    * @param directory the directory for the disks of the array
    */
   ProxyLoadGenerator(Path directory) throws IOException {
-    array = LocalMirror.create(NewArray.of("data", disk(directory, "a"), disk(directory, "b")));
+    array =
+        LocalMirror.create(
+            NewArray.of("data", disk(directory, "a"), disk(directory, "b")).withoutChecksums());
     Env steady = StallTolerantClock.env();
     var env = new Env(steady.ticker(), steady.wallClock(), steady.random(), threads, timer);
     first = new ScsiCommandForwarder(_ -> Optional.of(master), env);

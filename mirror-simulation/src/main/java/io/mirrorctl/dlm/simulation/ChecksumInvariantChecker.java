@@ -175,7 +175,7 @@ final class ChecksumInvariantChecker {
    */
   void grow(ClusterArray array) throws IOException {
     long sectors = array.array().status().sizeSectors() + 8L * (random.nextBoolean() ? 3 : 35);
-    array.array().members().growSize(sectors, false, false);
+    array.array().members().growWithResync(sectors);
   }
 
   /** Toggles the array's checksums between on and off. Runs on a thread of the node. */

@@ -135,11 +135,13 @@ final class SimulationFaultInjector {
           runCommand(
               host,
               "grow",
-              array ->
-                  array
-                      .array()
-                      .members()
-                      .growSize(SimulatedCluster.ARRAY_SECTORS, false, random.nextBoolean()));
+              array -> {
+                if (random.nextBoolean()) {
+                  array.array().members().growSize(SimulatedCluster.ARRAY_SECTORS, false, true);
+                } else {
+                  array.array().members().growWithResync(SimulatedCluster.ARRAY_SECTORS);
+                }
+              });
       case REPLACE -> replace(host);
       case BLACKOUT -> blackouts.run();
       case OUTAGE -> outage(pickRandom(cluster.disks()));

@@ -14,9 +14,6 @@ import java.util.Locale;
 
 /** Builds the report that describes an array that was created, or that a dry run would create. */
 final class ArrayCreationReportBuilder {
-  private static final String CHECKSUMS_NEED_ROOM =
-      "off; they need room after the data, so they are best chosen now, with create --checksums";
-
   private ArrayCreationReportBuilder() {}
 
   static CommandOutputReport of(
@@ -33,13 +30,7 @@ final class ArrayCreationReportBuilder {
         .field("level", "Level", "raid1")
         .field("sizeBytes", "Size", bytes, ByteSize.format(bytes))
         .field("dataOffsetBytes", "Data offset", dataOffset, ByteSize.format(dataOffset))
-        .field(
-            "clean",
-            "State",
-            request.assumeClean(),
-            request.assumeClean()
-                ? "clean: the members are assumed to be identical"
-                : "to be resynced when it is first assembled")
+        .field("clean", "State", plan.isClean(), state(plan, created))
         .group("bitmap", bitmap(layout))
         .text("Bitmap", bitmapText(request, layout))
         .addAll(checksums(request))
@@ -49,16 +40,21 @@ final class ArrayCreationReportBuilder {
 
   private static CommandOutputReport checksums(ArrayCreation.Request request) {
     if (request.checksums().isEmpty()) {
-      return CommandOutputReport.builder()
-          .data("checksums", null)
-          .text("Checksums", request.bitmap() == BitmapKind.NONE ? "off" : CHECKSUMS_NEED_ROOM)
-          .build();
+      return CommandOutputReport.builder().data("checksums", null).text("Checksums", "off").build();
     }
-    String reads = request.checksums().get().name().toLowerCase(Locale.ROOT);
     return CommandOutputReport.builder()
-        .group("checksums", CommandOutputReport.builder().data("verifyReads", reads).build())
-        .text("Checksums", "on, " + ArrayStatusFormatter.describeVerifyReads(reads))
+        .group("checksums", CommandOutputReport.builder().data("verifyReads", "all").build())
+        .text("Checksums", "on")
         .build();
+  }
+
+  private static String state(ArrayCreation plan, boolean created) {
+    if (plan.erasedBytes() > 0) {
+      return created ? "clean: the disks were erased" : "clean: the disks would be erased";
+    }
+    return plan.isClean()
+        ? "clean: the members are assumed to be identical"
+        : "to be resynced when it is first assembled";
   }
 
   private static String uuid(ArrayCreation plan, boolean created) {

@@ -2,6 +2,7 @@ package io.mirrorctl.cli.command.array;
 
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.command.base.SyncProgressDisplay;
+import io.mirrorctl.cli.command.base.WaitReasonPrinter;
 import io.mirrorctl.cli.host.MdadmAutoAssemblyExclusion;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
@@ -212,7 +213,10 @@ abstract class ArrayRequestSubcommand extends NodeSubcommand {
   /** Sends a change. A new disk may be the array's first one that Linux md could claim at boot. */
   private ArrayDetail apply(Console console, NodeRequest<ArrayDetail> request)
       throws IOException, InterruptedException {
-    ArrayDetail detail = send(console, request);
+    ArrayDetail detail;
+    try (var _ = WaitReasonPrinter.start(console, node())) {
+      detail = sendWithProgress(console, request);
+    }
     var mdadm = MdadmAutoAssemblyExclusion.local(console);
     if ((request instanceof NodeRequest.Add || request instanceof NodeRequest.Replace)
         && mdadm.managesHost()

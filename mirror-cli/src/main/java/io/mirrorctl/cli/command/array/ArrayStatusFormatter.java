@@ -98,16 +98,8 @@ final class ArrayStatusFormatter {
     return array
         .checksums()
         .map(checksumState ->
-            "on, %d %% covered, %s"
-                .formatted(
-                    100 * checksumState.coveredBytes() / array.sizeBytes(),
-                    describeVerifyReads(checksumState.verifyReads())))
+            "on, %d %% covered".formatted(100 * checksumState.coveredBytes() / array.sizeBytes()))
         .orElse("off");
-  }
-
-  /** Returns a human-readable description of a {@code verifyReads} value. */
-  static String describeVerifyReads(String reads) {
-    return reads.equals("none") ? "reads are not verified" : reads + " reads are verified";
   }
 
   private static String wrongBlocks(long count) {

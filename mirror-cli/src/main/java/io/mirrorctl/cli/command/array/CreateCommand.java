@@ -55,15 +55,17 @@ import picocli.CommandLine.Parameters;
       "With --from, the volume gets the data of a snapshot or a disk image. An existing name is"
           + " refused, and an interrupted command leaves no volume. If too few pools can take a"
           + " copy, the volume starts degraded. The remaining rules apply to arrays on disks.",
-      "Disks that contain data are refused with exit status 4, unless you specify" + " --force.",
+      "The array has checksums. Disks that contain data or were members of an array are refused"
+          + " with exit status 4, unless you specify --erase or --force.",
       "Only --start starts the array. Its members are synchronized when it is first"
-          + " assembled, unless you specify --assume-clean."
+          + " assembled, unless you specify --erase or --assume-clean."
     },
     footer = {
       "",
       "Example: mirrorctl create db --size 20G",
       "         mirrorctl create test --from db@monday",
-      "         mirrorctl create vol0 /dev/sdb /dev/sdc --checksums",
+      "         mirrorctl create vol0 /dev/sdb /dev/sdc",
+      "         mirrorctl create vol0 /dev/sdb /dev/sdc --erase   (for used disks)",
       "         mirrorctl create vol0 missing /dev/sdc   (add the first disk later)",
       "         mirrorctl create vol0 /dev/sdb /dev/sdc --cluster lab --nodes 3"
     })
@@ -83,6 +85,7 @@ public final class CreateCommand extends DiskSubcommand {
           "--socket",
           "--start",
           "--checksums",
+          "--verify-reads",
           "--assume-clean");
 
   private static final long MIN_CHUNK_BYTES = 4 << 10;
@@ -151,7 +154,7 @@ public final class CreateCommand extends DiskSubcommand {
       paramLabel = "KIND",
       description =
           "The type of write-intent bitmap: ${COMPLETION-CANDIDATES}. Without a bitmap,"
-              + " every crash causes a full resync. Default: clustered with --cluster, otherwise"
+              + " every crash causes a full resync, and the array has no checksums. Default: clustered with --cluster, otherwise"
               + " internal.")
   private Bitmap bitmap;
 
@@ -168,7 +171,7 @@ public final class CreateCommand extends DiskSubcommand {
       paramLabel = "SIZE",
       description =
           "The size of a volume, or the space to use on each disk. A number without a suffix (K, M, G or T) means"
-              + " bytes, not KiB as in mdadm. Default for disks: max.")
+              + " bytes, not KiB as in mdadm. With checksums, the size is rounded down to a multiple of 4K. Default for disks: max.")
   private ByteSize size = ByteSize.MAX;
 
   @Option(
@@ -206,25 +209,41 @@ public final class CreateCommand extends DiskSubcommand {
   @Option(
       names = "--checksums",
       description =
-          "Store a checksum of every block, to identify the correct copy when members"
-              + " differ. Checksums use a thousandth of each disk. Choose them now, because an array"
-              + " that fills its disks has no room for them later.")
+          "Store a checksum of every block, even if that overwrites the end of a former array on"
+              + " the disks. In all other cases, checksums are the default.")
   private boolean checksums;
 
-  @Option(names = "--verify-reads", paramLabel = "all|cached", description = VerifyReads.HELP)
+  @Option(
+      names = "--no-checksums",
+      description =
+          "Store no checksums, so that clients can receive silently corrupted data. Checksums use a"
+              + " thousandth of each disk, and an array that fills its disks has no room for them"
+              + " later.")
+  private boolean noChecksums;
+
+  @SuppressWarnings("UnusedVariable") // Scripts for earlier releases pass this option.
+  @Option(names = "--verify-reads", paramLabel = "all|cached", hidden = true)
   private @Nullable VerifyReads verifyReads;
+
+  @Option(
+      names = "--erase",
+      description =
+          "Fill the disks with zeroes, which destroys all their data and can take hours. The array"
+              + " then needs no resync.")
+  private boolean erase;
 
   @Option(
       names = "--assume-clean",
       description =
           "Skip the initial resync. Use this option only if the members are already"
-              + " identical, for example all zeros.")
+              + " identical, for example all zeros. Former members keep their data.")
   private boolean assumeClean;
 
   @Option(
       names = "--force",
       description =
-          "Overwrite disks that contain data, which destroys that data. For a clustered"
+          "Use disks that contain data without erasing them. Former members keep their data; other"
+              + " contents are destroyed, but the array shows their remains. For a clustered"
               + " array, also accept NBD servers that do not guarantee that all nodes see the same"
               + " data. With --from, copy the bytes of the source without decoding them, even"
               + " if it is in use, truncated or not a disk.")
@@ -385,6 +404,7 @@ public final class CreateCommand extends DiskSubcommand {
       }
     }
     CommandOutputReport report;
+    boolean sparesFormerData = false;
     var mdadm = MdadmAutoAssemblyExclusion.local(console);
     boolean claimable = all.stream().anyMatch(MdadmAutoAssemblyExclusion::isBlockDevice);
     try (OpenDiskSet open = OpenDiskSet.openForOverwrite(disks(), all)) {
@@ -408,16 +428,22 @@ public final class CreateCommand extends DiskSubcommand {
               force,
               badBlockLog,
               logicalBlock);
-      if (checksums) {
-        request = request.withChecksums(requireNonNullElse(verifyReads, VerifyReads.cached).reads);
+      if (!noChecksums && kind != BitmapKind.NONE) {
+        request = request.withChecksums(Checksums.Verify.ALL);
+        if (!checksums && !erase) {
+          request = ArrayCreation.sparingFormerData(request);
+          sparesFormerData = request.checksums().isEmpty();
+        }
       }
-      var plan = ArrayCreation.plan(request, Env.system());
+      var plan = ArrayCreation.plan(request, erase, Env.system());
       if (!dryRun) {
         if (claimable) {
           // Closing a disk makes udev run mdadm, so the exclusion must exist by then.
           mdadm.exclude(plan.setUuid(), kind == BitmapKind.CLUSTERED);
         }
-        plan.overwrite();
+        try (var progress = console.progress("erasure", plan.erasedBytes(), Env.system())) {
+          plan.overwrite(progress::update);
+        }
       }
       report = ArrayCreationReportBuilder.of(name, request, plan, !dryRun);
     }
@@ -438,6 +464,10 @@ public final class CreateCommand extends DiskSubcommand {
               .build();
     }
     console.print(report);
+    if (sparesFormerData) {
+      console.note(
+          "the array gets no checksums, because they would overwrite data of the former array on these disks; if you do not need that data, create the array with --erase");
+    }
     if (disks.size() == 1) {
       console.note("an array of one member has no redundancy until you add a second member");
     } else if (members.size() == 1) {
@@ -529,8 +559,8 @@ public final class CreateCommand extends DiskSubcommand {
   }
 
   private void checkChecksums(BitmapKind kind) {
-    if (verifyReads != null && !checksums) {
-      throw usage("--verify-reads needs --checksums");
+    if (checksums && noChecksums) {
+      throw usage("--checksums and --no-checksums contradict each other");
     }
     if (checksums && kind == BitmapKind.NONE) {
       throw usage("checksums need a write-intent bitmap; omit --bitmap none");
@@ -556,17 +586,10 @@ public final class CreateCommand extends DiskSubcommand {
         : SuperblockArrayName.withHostPrefix(HostName.local(), name);
   }
 
-  /** The values of {@code --verify-reads}, spelled as on the command line. */
+  /** The values of the obsolete {@code --verify-reads}, spelled as on the command line. */
   enum VerifyReads {
     all(Checksums.Verify.ALL),
     cached(Checksums.Verify.CACHED);
-
-    static final String HELP =
-        "Select the reads that are verified against checksums. The default, cached,"
-            + " verifies whole 4K blocks, but skips some random reads on arrays larger than"
-            + " about 65 GB. The value all verifies every read, which can halve the rate of"
-            + " those random reads. Reads of a clustered array are not verified while it has only"
-            + " one in-sync member.";
 
     final Checksums.Verify reads;
 

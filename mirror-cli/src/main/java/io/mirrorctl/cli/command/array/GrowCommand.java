@@ -4,6 +4,7 @@ import io.mirrorctl.attach.FileSystemResizer;
 import io.mirrorctl.cli.command.base.SizeConverters;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.CommandException;
@@ -33,6 +34,7 @@ import picocli.CommandLine.Spec;
     name = "grow",
     description = {
       "Change an array's members, size, bitmap or checksums.",
+      "Added space is zeroed before the size changes, which can take hours on whole disks.",
       "The change applies to all nodes that use the array. An attached device grows"
           + " within seconds. Other NBD clients see the new size when they reconnect."
     })
@@ -140,21 +142,18 @@ public final class GrowCommand extends ArraySubcommand {
         "Enable or disable checksums, which identify the correct copy when members"
             + " differ. Checksums need a thousandth of each disk beyond the end of the array."
             + " Checksums are computed in the background, and again after the array shrinks.",
-        "Other nodes keep running. Disable checksums before you change the bitmap."
+        "Other nodes keep running. Disable checksums while you change the bitmap."
       })
   private @Nullable Switch checksums;
 
-  @Option(
-      names = "--verify-reads",
-      paramLabel = "all|cached",
-      description = CreateCommand.VerifyReads.HELP)
+  @Option(names = "--verify-reads", paramLabel = "all|cached", hidden = true)
   private CreateCommand.@Nullable VerifyReads verifyReads;
 
   @Option(
       names = "--assume-clean",
       description =
-          "Skip the resync of the added space. Use this option only if that space is"
-              + " identical on all members.")
+          "Do not zero the added space, so that it shows what the disks held, for example to undo a"
+              + " shrink. Use this option only if that space is identical on all members.")
   private boolean assumeClean;
 
   @Option(
@@ -169,7 +168,7 @@ public final class GrowCommand extends ArraySubcommand {
   @Spec private CommandSpec command;
 
   private Optional<FileSystemResizer> resizer = Optional.empty();
-  private boolean shrinks;
+  private Optional<ArrayDetail> beforeShrink = Optional.empty();
 
   /** The values of {@code --checksums}, spelled as on the command line. */
   enum Switch {
@@ -233,10 +232,10 @@ public final class GrowCommand extends ArraySubcommand {
             // An increment must not shrink an array that another command has just enlarged.
             force && !adds,
             assumeClean);
-    shrinks =
-        grow.force()
-            && size != null
-            && size.bytes() < send(console, new NodeRequest.Detail(array())).sizeBytes();
+    if (grow.force() && size != null) {
+      ArrayDetail before = send(console, new NodeRequest.Detail(array()));
+      beforeShrink = Optional.of(before).filter(_ -> size.bytes() < before.sizeBytes());
+    }
     return resizeFs ? growWithFileSystem(console, Optional.of(grow)) : change(console, grow);
   }
 
@@ -282,7 +281,16 @@ public final class GrowCommand extends ArraySubcommand {
     if (resizer.isPresent()) {
       return FileSystemGrowth.resize(resizer.get(), array, console).report(console);
     }
-    if (size != null && !shrinks) {
+    if (beforeShrink.isPresent() && array.sizeBytes() < beforeShrink.get().sizeBytes()) {
+      console.note(
+          "growing the array zeroes the removed space; only this command brings its data back%s: mirrorctl grow %s --size %dK --assume-clean",
+          array.checksums().isPresent()
+              ? ", except for the start, which the checksums have overwritten"
+              : "",
+          ShellQuoter.quote(array()),
+          beforeShrink.get().sizeBytes() >> 10);
+    }
+    if (size != null && beforeShrink.isEmpty()) {
       FileSystemGrowth remaining;
       try {
         remaining = remainingGrowth();
@@ -371,8 +379,8 @@ public final class GrowCommand extends ArraySubcommand {
             .anyMatch(Objects::nonNull)
         || assumeClean) {
       throw usage(
-          "--checksums and --verify-reads cannot be combined with other changes; use a"
-              + " separate command");
+          "%s cannot be combined with other changes; use a separate command",
+          checksums == null ? "--verify-reads" : "--checksums");
     }
     if (checksums == Switch.off && verifyReads != null) {
       throw usage("--checksums off and --verify-reads contradict each other");

@@ -10,7 +10,6 @@ import io.mirrorctl.cli.command.NodeRig;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.ReportFormat;
 import io.mirrorctl.core.LocalMirror;
-import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.NewArray;
 import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
@@ -106,7 +105,7 @@ class ChecksumCommandsTest {
     assertThat(succeed("check", "m").out()).endsWith("no differences\n");
     assertThat(detail().at("/members/1/wrongBlocks").asLong()).isOne();
     assertThat(succeed("detail", "m").out())
-        .contains("in-sync, 1 wrong block", "on, 100 % covered, cached reads are verified");
+        .contains("in-sync, 1 wrong block", "on, 100 % covered\n");
     assertThat(metric("mirrorctl_disk_wrong_blocks_total{array=\"m\",disk=\"%s\"}".formatted(a)))
         .isOne();
     assertThat(metric("mirrorctl_array_checksums_covered_bytes{array=\"m\"}"))
@@ -212,7 +211,8 @@ class ChecksumCommandsTest {
 
   @Test
   void theAdviceOnBitmapsAndWaitingWorksAsPrinted() throws IOException {
-    assertExitCode(0, Cli.run("create", "m", a, b, "--size", "4M", "--assume-clean"));
+    assertExitCode(
+        0, Cli.run("create", "m", a, b, "--size", "4M", "--assume-clean", "--no-checksums"));
     succeed("assemble", "m", a, b);
     succeed(advice(expectFailure("wait", "m", "--for", "checksums").err(), "grow .*"));
     succeed("wait", "m", "--for", "checksums");
@@ -224,6 +224,22 @@ class ChecksumCommandsTest {
     assertThat(expectFailure("grow", "m", "--verify-reads", "all").err())
         .endsWith("add --checksums on\n");
     succeed("grow", "m", "--verify-reads", "all", "--checksums", "on");
+  }
+
+  @Test
+  void theAdviceForABitmapThatCannotGrowWorksAsPrinted() throws IOException {
+    assertExitCode(0, Cli.run("create", "m", a, b, "--bitmap-chunk=4K", "--assume-clean"));
+    succeed("assemble", "m", a, b);
+    for (Path disk : List.of(a, b)) {
+      NodeRig.overwrite(disk, (200 << 20) - 1, "x");
+    }
+
+    String refusal = expectFailure("grow", "m", "--size", "max").err();
+    succeed(advice(refusal, "grow m --checksums off"));
+    succeed(advice(refusal, "grow m --bitmap [^;]*"));
+    succeed(advice(refusal, "grow m --checksums on"));
+
+    succeed("grow", "m", "--size", "max");
   }
 
   @Test
@@ -308,43 +324,41 @@ class ChecksumCommandsTest {
     succeed("wait", "m", "--for", "checksums");
   }
 
+  @Tag("slow")
   @Test
-  void createPointsOutThatChecksumsNeedRoom() {
-    assertThat(assertExitCode(0, Cli.run("create", "m", a, b)).out())
-        .contains("off; they need room", "create --checksums");
-    assertThat(assertExitCode(0, Cli.run("create", "m", a, b, "--force", "--export")).out())
-        .doesNotContain("room");
+  void anArrayThatFillsItsDisksHasRoomForChecksumsAfterItHasBecomeClustered() throws Exception {
+    assertExitCode(0, Cli.run("create", "m", a, b, "--size=4M", "--assume-clean"));
+    try (var zookeeper =
+            EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
+        var node = CommandRig.start(zookeeper, directory, "n1")) {
+      node.succeed("assemble", "m", a, b);
+      node.succeed("grow", "m", "--size", "max");
+      String refusal = assertExitCode(1, node.run("grow", "m", "--bitmap", "clustered")).err();
+
+      node.succeed(advice(refusal, "grow m --checksums off"));
+      node.succeed("grow", "m", "--bitmap", "clustered", "--nodes", "8");
+      node.succeed(advice(refusal, "grow m --checksums on"));
+
+      node.succeed("wait", "m", "--for", "checksums");
+    }
   }
 
   @ParameterizedTest
   @ValueSource(strings = {"cached", "all"})
-  void aClusteredArrayIsCreatedWithVerifiedReads(String reads) {
-    var run =
-        Cli.run(
-            "create",
-            "m",
-            a,
-            b,
-            "--cluster",
-            "c",
-            "--checksums",
-            "--verify-reads",
-            reads,
-            "--json");
+  void theChoiceOfVerifiedReadsIsIgnored(String reads) {
+    var run = Cli.run("create", "m", a, b, "--cluster", "c", "--verify-reads", reads, "--json");
 
     assertThat(assertExitCode(0, run).json().at("/checksums/verifyReads").asString())
-        .isEqualTo(reads);
+        .isEqualTo("all");
     assertThat(Cli.run("examine", a, "--json").json().at("/checksums/verify_all").asBoolean())
-        .isEqualTo(reads.equals("all"));
+        .isTrue();
+    assertThat(Cli.run("create", "--help").out() + Cli.run("grow", "--help").out())
+        .doesNotContain("--verify-reads");
   }
 
   @Test
   void aProgramCreatesAnArrayWithChecksums() throws IOException {
-    LocalMirror.create(
-            NewArray.of("m", a.toString(), b.toString())
-                .withChecksums(Checksums.Verify.ALL)
-                .withAssumeClean())
-        .close();
+    LocalMirror.create(NewArray.of("m", a.toString(), b.toString()).withAssumeClean()).close();
 
     succeed("assemble", "m", a, b);
 
@@ -353,7 +367,6 @@ class ChecksumCommandsTest {
 
   @ParameterizedTest
   @CsvSource({
-    "create m A B --verify-reads all, needs --checksums",
     "create m A B --checksums --bitmap none, need a write-intent bitmap",
     "grow m --checksums off --verify-reads all, contradict",
     "grow m --checksums on --size max, cannot be combined with other changes"
@@ -368,7 +381,18 @@ class ChecksumCommandsTest {
   @Test
   void checksumsAreTurnedOnMovedAndTurnedOffWhileAnotherNodeRuns() throws Exception {
     assertExitCode(
-        0, Cli.run("create", "m", a, b, "--cluster", "c", "--size", "6M", "--assume-clean"));
+        0,
+        Cli.run(
+            "create",
+            "m",
+            a,
+            b,
+            "--cluster",
+            "c",
+            "--size",
+            "6M",
+            "--assume-clean",
+            "--no-checksums"));
     try (var zookeeper =
             EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
         var one = CommandRig.start(zookeeper, directory, "n1");
@@ -381,14 +405,16 @@ class ChecksumCommandsTest {
 
       await().until(() -> two.succeed("status").out().contains("checksums by n1"));
       assertThat(two.succeed("wait", "m", "--for", "in-sync").out()).startsWith("m: clean");
-      assertThat(two.succeed("detail", "m").out()).contains("cached reads are verified");
+      assertThat(two.succeed("detail", "m").out()).containsPattern("on, \\d+ % covered\n");
       one.succeed("sync", "m", "--max", "max");
       one.succeed("check", "m");
       corrupt(a, 1, "rot");
 
-      two.succeed("grow", "m", "--verify-reads", "all");
+      two.succeed("grow", "m", "--verify-reads", "cached");
       two.succeed("grow", "m", "--size", "max", "--assume-clean");
-      assertThat(one.succeed("detail", "m").out()).contains("all reads are verified");
+      assertThat(
+              one.succeed("detail", "m", "--json").json().at("/checksums/verifyReads").asString())
+          .isEqualTo("all");
       assertThat(one.succeed("check", "m", "--mend", "--json").json().get("mendedBytes").asLong())
           .isPositive();
 

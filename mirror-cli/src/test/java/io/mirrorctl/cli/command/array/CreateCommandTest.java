@@ -56,8 +56,38 @@ class CreateCommandTest {
     JsonNode slot = Cli.run("examine-bitmap", "--json", second).json().get("slots").get(0);
     assertThat(slot.get("dirtyChunks")).isEqualTo(slot.get("chunks"));
     try (var mirror = LocalMirror.assemble(first, second)) {
-      assertThat(mirror.sizeBytes()).isEqualTo(BYTES - (1 << 20));
+      // The checksums need a label, room for the marks of eight slots, and four pages.
+      assertThat(mirror.sizeBytes()).isEqualTo(BYTES - (1 << 20) - 13 * 4096);
+      assertThat(mirror.array().checksums().isEnabled()).isTrue();
     }
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"--no-checksums", "--bitmap=none"})
+  void anArrayWithoutChecksumsFillsItsDisks(String option) throws IOException {
+    assertThat(Cli.run("create", "vol0", first, second, option).code()).isZero();
+
+    try (var mirror = LocalMirror.assemble(first, second)) {
+      assertThat(mirror.sizeBytes()).isEqualTo(BYTES - (1 << 20));
+      assertThat(mirror.array().checksums().isEnabled()).isFalse();
+    }
+  }
+
+  @Test
+  void theSizeIsRoundedDownToWholeBlocks() {
+    JsonNode created = Cli.run("create", "vol0", first, second, "--size=1027K", "--json").json();
+
+    assertThat(created.get("sizeBytes").asLong()).isEqualTo(1024 << 10);
+  }
+
+  @Test
+  void bothRemediesForASizeWithoutRoomForChecksumsWork() {
+    var refused = Cli.run("create", "vol0", first, second, "--size=15M");
+
+    assertThat(refused.code()).isEqualTo(1);
+    assertThat(refused.err()).contains("room for 15336K", "--no-checksums");
+    assertThat(Cli.run("create", "vol0", first, "--size=15336K").code()).isZero();
+    assertThat(Cli.run("create", "vol1", second, "--size=15M", "--no-checksums").code()).isZero();
   }
 
   /**
@@ -316,6 +346,7 @@ class CreateCommandTest {
     "--cluster=lab --nodes=1, 2 to 256",
     "--cluster=lab --nodes=257, 2 to 256",
     "--bitmap-chunk=64K --bitmap=none, cannot be combined",
+    "--checksums --no-checksums, contradict each other",
     "--bitmap=maybe, expected one of",
     "--write-mostly=/dev/null, the disk must be one of the members",
   })

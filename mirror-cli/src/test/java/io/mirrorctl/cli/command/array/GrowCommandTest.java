@@ -3,13 +3,21 @@ package io.mirrorctl.cli.command.array;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.cli.command.Cli;
+import io.mirrorctl.cli.command.MemberImages;
 import io.mirrorctl.cli.command.NodeRig;
 import io.mirrorctl.core.LocalMirror;
+import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.SyncState;
+import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.nio.file.Path;
+import java.util.ArrayList;
 import java.util.List;
+import java.util.OptionalInt;
+import java.util.OptionalLong;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -64,6 +72,53 @@ class GrowCommandTest {
     assertThat(detail("sizeBytes")).isEqualTo(6000 << 10);
     run(0, "grow", "m", "--size", "6291456", "--assume-clean");
     assertThat(detail("sizeBytes")).isEqualTo(6291456);
+  }
+
+  /** Returns the last byte of the first 4 MiB of the array on each disk. */
+  private List<Byte> probes() throws IOException {
+    long at = (1 << 20) + (4 << 20) - 1;
+    return List.of(
+        MemberImages.read(disks.get(0), at, 1)[0], MemberImages.read(disks.get(1), at, 1)[0]);
+  }
+
+  @Test
+  void onlyAssumeCleanUndoesAShrink() throws IOException {
+    long before = detail("sizeBytes");
+    for (Path disk : disks) {
+      NodeRig.overwrite(disk, (1 << 20) + (4 << 20) - 1, "x");
+    }
+
+    String undo = "grow m --size %dK --assume-clean".formatted(before >> 10);
+    assertThat(run(0, "grow", "m", "--size", "2M", "--force").err()).contains(undo);
+    run(0, (Object[]) undo.split(" "));
+    assertThat(probes()).containsOnly((byte) 'x');
+
+    run(0, "grow", "m", "--size", "2M", "--force");
+    assertThat(run(0, "grow", "m", "--size", "max", "--dry-run").out()).contains("be zeroed");
+    assertThat(probes()).containsOnly((byte) 'x');
+    run(0, "grow", "m", "--size", "max");
+    assertThat(probes()).containsOnly((byte) 0);
+    assertThat(detail("sizeBytes")).isEqualTo(before);
+  }
+
+  @Test
+  void aLongZeroingReportsItsProgress() throws Exception {
+    run(0, "grow", "m", "--bitmap", "none");
+    for (long end = 16 << 20; end <= 400 << 20; end += 16 << 20) {
+      for (Path disk : disks) {
+        NodeRig.overwrite(disk, end - 1, "x");
+      }
+    }
+    var grow =
+        new NodeRequest.Grow(
+            "m", OptionalInt.empty(), OptionalLong.of(NodeRequest.Grow.LARGEST), false, false);
+    List<SyncState> reports = new ArrayList<>();
+
+    ArrayDetail grown = new NodeClient(rig.socket()).call(grow, SyncState.class, reports::add);
+
+    assertThat(grown.sizeBytes()).isEqualTo(399 << 20);
+    assertThat(reports.getFirst().percent()).isStrictlyBetween(0.0, 100.0);
+    assertThat(MemberImages.read(disks.getLast(), (400 << 20) - 1, 1)).containsOnly(0);
   }
 
   @Test

@@ -190,6 +190,7 @@ class RememberedArraysTest {
 
       run(0, n2, "stop", "vol");
       run(0, n1, "wait", "vol");
+      run(0, n1, "grow", "vol", "--checksums", "off");
       run(0, n1, "grow", "vol", "--bitmap", "internal");
       eventually(() -> n2.execute(new NodeRequest.Autostart()).remembered().isEmpty());
       assertThat(n1.execute(new NodeRequest.Autostart()).remembered()).contains("vol");

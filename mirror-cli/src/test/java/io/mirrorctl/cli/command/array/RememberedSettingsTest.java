@@ -95,7 +95,16 @@ class RememberedSettingsTest {
         EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")))) {
       NodeConfig config = NodeConfig.of(CommandRig.cluster(zookeeper, "n1"));
       try (NodeDaemon node = start(config)) {
-        run(node, "create", "vol", disk, "--cluster", "c", "--assume-clean", "--start");
+        run(
+            node,
+            "create",
+            "vol",
+            disk,
+            "--cluster",
+            "c",
+            "--assume-clean",
+            "--no-checksums",
+            "--start");
         run(node, "stop", "vol");
         run(node, "assemble", "vol", disk, "--coherent");
       }
@@ -125,7 +134,16 @@ class RememberedSettingsTest {
       NodeConfig first = NodeConfig.of(CommandRig.cluster(zookeeper, "n1"));
       NodeConfig second = NodeConfig.of(CommandRig.cluster(zookeeper, "n2"));
       try (NodeDaemon n1 = start(first)) {
-        run(n1, "create", "vol", disk, "--cluster", "c", "--assume-clean", "--start");
+        run(
+            n1,
+            "create",
+            "vol",
+            disk,
+            "--cluster",
+            "c",
+            "--assume-clean",
+            "--no-checksums",
+            "--start");
         run(n1, "stop", "vol");
         // Under another name, this instance does not update the record itself.
         run(n1, "assemble", "other", disk, "--coherent");

@@ -28,7 +28,15 @@ class CompareCommandTest {
     first = MemberImages.sparse(directory.resolve("a"), BYTES);
     second = MemberImages.sparse(directory.resolve("b"), BYTES);
     third = MemberImages.sparse(directory.resolve("c"), BYTES);
-    Cli.run("create", "vol0", first, second, third, "--assume-clean", "--bitmap-chunk=64K");
+    Cli.run(
+        "create",
+        "vol0",
+        first,
+        second,
+        third,
+        "--assume-clean",
+        "--bitmap-chunk=64K",
+        "--no-checksums");
   }
 
   @Test

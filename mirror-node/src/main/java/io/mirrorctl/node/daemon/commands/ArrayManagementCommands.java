@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon.commands;
 
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.DryRun;
+import io.mirrorctl.core.array.Growth;
 import io.mirrorctl.core.array.RefusedByPeerException;
 import io.mirrorctl.core.array.SearchTime;
 import io.mirrorctl.core.block.BlockDevice;
@@ -22,6 +23,7 @@ import io.mirrorctl.node.daemon.disks.OpenDiskSet;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import java.io.IOException;
 import java.util.Optional;
+import java.util.concurrent.atomic.AtomicReference;
 
 /**
  * The commands that change an array's disks, number of disks, size, bitmap, logical block size and
@@ -188,23 +190,50 @@ final class ArrayManagementCommands {
     return change(array, () -> array.members().remove(request.disk()));
   }
 
-  RunningArray grow(NodeRequest.Grow request) throws IOException, InterruptedException {
+  RunningArray grow(NodeRequest.Grow request, ControlServer.Listener listener)
+      throws IOException, InterruptedException {
     RunningArray array = findWritable(request.array());
-    return change(
-        array,
-        () -> {
-          // Validate first; otherwise half of the request could be refused after the other half was
-          // applied.
-          String _ = dryRunGrow(array, request);
-          if (request.members().isPresent()) {
-            array.members().growMembers(request.members().getAsInt());
-          }
-          if (request.sizeBytes().isPresent()) {
-            array
-                .members()
-                .growSize(requestedSectors(array, request), request.force(), request.assumeClean());
-          }
-        });
+    var growth = new AtomicReference<Growth>();
+    RunningArray _ =
+        change(
+            array,
+            () -> {
+              // Validate first; otherwise half of the request could be refused after the other half
+              // was applied.
+              String _ = dryRunGrow(array, request);
+              if (request.members().isPresent()) {
+                array.members().growMembers(request.members().getAsInt());
+              }
+              if (request.sizeBytes().isEmpty()) {
+                return;
+              }
+              long sectors = requestedSectors(array, request);
+              if (zeroesAddedSpace(array, request)) {
+                growth.set(array.members().beginGrowth(sectors));
+              } else {
+                array.members().growSize(sectors, request.force(), request.assumeClean());
+              }
+            });
+    if (growth.get() != null) {
+      finish(array, growth.get(), new GrowthProgressReporter(listener, env));
+    }
+    return array;
+  }
+
+  /** Each step is a change of its own, so that the array can be stopped or repaired meanwhile. */
+  private void finish(RunningArray array, Growth growth, GrowthProgressReporter reporter)
+      throws IOException, InterruptedException {
+    while (!growth.isDone()) {
+      RunningArray _ = change(array, growth::step);
+      reporter.report(growth);
+    }
+  }
+
+  private static boolean zeroesAddedSpace(RunningArray array, NodeRequest.Grow request)
+      throws IOException {
+    return !request.assumeClean()
+        && request.sizeBytes().isPresent()
+        && requestedSectors(array, request) > array.status().sizeSectors();
   }
 
   private String dryRunGrow(RunningArray array, NodeRequest.Grow request) throws IOException {
@@ -213,6 +242,7 @@ final class ArrayManagementCommands {
       checkContentsFit(array, requestedSectors(array, request));
     }
     return new DryRunDescriber(arrays).grow(array, request)
+        + (zeroesAddedSpace(array, request) ? ", and the added space would be zeroed" : "")
         + (recomputesChecksums ? ", and its checksums would be computed again" : "");
   }
 

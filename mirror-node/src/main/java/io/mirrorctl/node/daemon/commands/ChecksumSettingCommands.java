@@ -5,23 +5,20 @@ import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import java.io.IOException;
-import java.util.Locale;
-import java.util.Optional;
 
 /**
- * The commands that turn the checksums of an array on and off, and that change which reads are
- * verified.
+ * The commands that turn the checksums of an array on and off.
  *
  * <p>Threading: safe to call from any thread.
  */
 final class ChecksumSettingCommands {
 
   void change(RunningArray array, NodeRequest.ChangeChecksums request) throws IOException {
-    Optional<Checksums.Verify> next = validateAndResolveMode(array, request);
-    if (next.isEmpty()) {
+    if (!validateAndResolve(array, request)) {
       array.mirror().checksums().turnOff();
-    } else if (!next.equals(currentMode(array))) {
-      array.mirror().checksums().turnOn(next.get());
+    } else if (!hasChecksums(array)) {
+      // A node of release 0.6 still follows this setting.
+      array.mirror().checksums().turnOn(Checksums.Verify.ALL);
     }
   }
 
@@ -30,17 +27,13 @@ final class ChecksumSettingCommands {
    * refused.
    */
   String dryRun(RunningArray array, NodeRequest.ChangeChecksums request) throws IOException {
-    Optional<Checksums.Verify> next = validateAndResolveMode(array, request);
-    if (next.equals(currentMode(array))) {
+    boolean on = validateAndResolve(array, request);
+    if (on == hasChecksums(array)) {
       return array.name() + " would stay as it is";
     }
-    if (next.isEmpty()) {
-      return array.name() + " would lose its checksums";
-    }
-    return currentMode(array).isEmpty()
+    return on
         ? array.name() + " would get checksums, for which all its data would be read"
-        : "%s would verify %s reads"
-            .formatted(array.name(), next.get().name().toLowerCase(Locale.ROOT));
+        : array.name() + " would lose its checksums";
   }
 
   /**
@@ -48,31 +41,26 @@ final class ChecksumSettingCommands {
    * recomputed when the array shrinks.
    */
   boolean areRecomputed(RunningArray array, NodeRequest.Grow request) throws IOException {
-    return currentMode(array).isPresent()
+    return hasChecksums(array)
         && request.sizeBytes().isPresent()
         && ArrayManagementCommands.requestedSectors(array, request) < array.status().sizeSectors();
   }
 
-  /** Returns which reads are verified, or an empty result if the array has no checksums. */
-  private static Optional<Checksums.Verify> currentMode(RunningArray array) {
-    return array.mirror().checksums().status().map(Checksums.Status::verify);
+  private static boolean hasChecksums(RunningArray array) {
+    return array.mirror().checksums().isEnabled();
   }
 
-  private Optional<Checksums.Verify> validateAndResolveMode(
-      RunningArray array, NodeRequest.ChangeChecksums request) throws IOException {
-    Optional<Checksums.Verify> current = currentMode(array);
-
-    if (request.on().isEmpty() && current.isEmpty()) {
+  /** Returns whether the array is to have checksums. */
+  private static boolean validateAndResolve(RunningArray array, NodeRequest.ChangeChecksums request)
+      throws IOException {
+    if (request.on().isEmpty() && !hasChecksums(array)) {
       throw ArrayException.failed(
           "the array has no checksums with which to verify reads; add --checksums on");
     }
-    Optional<Checksums.Verify> next =
-        request.on().orElse(true)
-            ? Optional.of(request.verifyReads().or(() -> current).orElse(Checksums.Verify.CACHED))
-            : Optional.empty();
-    if (next.isPresent()) {
+    boolean on = request.on().orElse(true);
+    if (on) {
       array.mirror().checksums().checkOn();
     }
-    return next;
+    return on;
   }
 }

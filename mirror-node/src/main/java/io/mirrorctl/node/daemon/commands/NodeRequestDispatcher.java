@@ -205,7 +205,7 @@ public final class NodeRequestDispatcher {
         String _ = volumeRules.grow(r, false);
         yield detailWithoutConfigNotice(arrays.find(r.array()));
       }
-      case NodeRequest.Grow r -> detailWithoutConfigNotice(management.grow(r));
+      case NodeRequest.Grow r -> detailWithoutConfigNotice(management.grow(r, listener));
       case NodeRequest.ChangeBitmap r -> detail(management.changeBitmap(r));
       case NodeRequest.ChangeLogicalBlocks r -> detail(management.changeLogicalBlocks(r));
       case NodeRequest.ChangeSectorSize r -> detail(management.changeSectorSize(r));

@@ -245,14 +245,15 @@ public final class NodeDaemon implements Closeable {
   /**
    * Creates an array and starts it.
    *
+   * @param erase whether to zero the disks first
    * @throws IOException if the array was not created, or was created but not started; the message
    *     says which
    */
-  public void create(NewArray spec) throws IOException {
+  public void create(NewArray spec, boolean erase) throws IOException {
     NewArray named = spec.withNames(DiskOpener::canonicalName);
     arrays.checkNameAvailable(named.name());
     try {
-      createOnDisks(named);
+      createOnDisks(named, erase);
     } catch (DeviceException e) {
       throw withAdvice(e);
     }
@@ -271,14 +272,14 @@ public final class NodeDaemon implements Closeable {
    * @param spec the array, with its disks given by their {@linkplain DiskOpener#canonicalName
    *     names}
    */
-  private void createOnDisks(NewArray spec) throws IOException {
+  private void createOnDisks(NewArray spec, boolean erase) throws IOException {
     Optional<String> cluster =
         spec.nodes() == 1 ? Optional.empty() : membership.map(ClusterMembership::cluster);
     try (OpenDiskSet open = OpenDiskSet.openForOverwrite(core.disks(), spec.allDisks())) {
       if (cluster.isPresent() && !spec.force()) {
         ConcurrentDiskAccessCheck.check(open.devices());
       }
-      ArrayCreation.plan(spec.on(open.devices(), cluster), env).overwrite();
+      ArrayCreation.create(spec.on(open.devices(), cluster), erase, env);
     }
   }
 

@@ -209,7 +209,7 @@ class ControlSocketTest {
       file.setLength(8 << 20);
     }
     try (NodeDaemon node = node("n")) {
-      node.create(NewArray.of("vol", disk.toString()));
+      node.create(NewArray.of("vol", disk.toString()).withoutChecksums(), false);
 
       assertThat(answer("{\"do\":\"status\"}").get(0).propertyNames())
           .containsExactlyInAnyOrder(

@@ -37,14 +37,18 @@ final class AddedSpaceEraser implements SuperblockWriter.ResizeListener {
 
   private final MemberSetManager members;
   private final Optional<ChecksumAreaRelocator> move;
+  private final long endSector;
   private final Executor io;
 
   /**
    * Creates the step.
    *
    * @param move the move of the checksum area; empty if the array has no checksums
+   * @param endSector the end of the space to zero; the rest of the added space is already zero
    */
-  AddedSpaceEraser(MemberSetManager members, Optional<ChecksumAreaRelocator> move, Executor io) {
+  AddedSpaceEraser(
+      MemberSetManager members, Optional<ChecksumAreaRelocator> move, long endSector, Executor io) {
+    this.endSector = endSector;
     this.members = members;
     this.move = move;
     this.io = io;
@@ -63,7 +67,7 @@ final class AddedSpaceEraser implements SuperblockWriter.ResizeListener {
       return failures;
     }
     move.ifPresent(ChecksumAreaRelocator::abandonOldArea);
-    var added = new SectorRange(members.current().sizeSectors(), next.sizeSectors());
+    var added = new SectorRange(members.current().sizeSectors(), endSector);
     return ParallelMemberIo.run(next.writable(), leg -> erase(leg.member(), added), io);
   }
 

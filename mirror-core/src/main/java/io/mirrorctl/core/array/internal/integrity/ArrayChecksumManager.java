@@ -492,13 +492,13 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
    * Grows the array, and moves the checksum area if the array has one. The caller must hold the
    * resync permit, so that no other node copies data.
    *
-   * @param zeroes whether the added space must read as zeroes
+   * @param zeroedEnd the sector up to which the added space is zeroed while I/O is paused, or 0
    */
-  public void growArray(long sectors, boolean zeroes, IoTask grow) throws IOException {
+  public void growArray(long sectors, long zeroedEnd, IoTask grow) throws IOException {
     ChecksumSubsystem active = subsystem.orElse(null);
     if (active == null) {
       try {
-        superblocks.resizeListener(resizeListener(Optional.empty(), zeroes));
+        superblocks.resizeListener(resizeListener(Optional.empty(), zeroedEnd));
         grow.run();
       } finally {
         superblocks.resizeListener(Optional.empty());
@@ -528,7 +528,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
     active.writer().setFrozen(true);
     try (Closeable _ = () -> restoreErasedArea(active, before)) {
       move.copyPages();
-      superblocks.resizeListener(resizeListener(Optional.of(move), zeroes));
+      superblocks.resizeListener(resizeListener(Optional.of(move), zeroedEnd));
       cluster.changeChecksums(needed, grow::run);
     } finally {
       superblocks.resizeListener(Optional.empty());
@@ -541,9 +541,9 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   }
 
   private Optional<SuperblockWriter.ResizeListener> resizeListener(
-      Optional<ChecksumAreaRelocator> move, boolean zeroes) {
-    return zeroes
-        ? Optional.of(new AddedSpaceEraser(members, move, env.io()))
+      Optional<ChecksumAreaRelocator> move, long zeroedEnd) {
+    return zeroedEnd > members.current().sizeSectors()
+        ? Optional.of(new AddedSpaceEraser(members, move, zeroedEnd, env.io()))
         : move.map(SuperblockWriter.ResizeListener.class::cast);
   }
 
@@ -607,7 +607,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   public void checkDisabled() throws ArrayException {
     if (subsystem.isPresent()) {
       throw ArrayException.failed(
-          "the checksums depend on this bitmap; run mirrorctl grow %s --checksums off first"
+          "the checksums depend on this bitmap; run mirrorctl grow %1$s --checksums off first, and after the change, run mirrorctl grow %1$s --checksums on"
               .formatted(access.name()));
     }
   }

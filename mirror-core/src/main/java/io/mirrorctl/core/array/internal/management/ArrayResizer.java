@@ -25,6 +25,8 @@ import io.mirrorctl.core.format.MemberLayout;
 import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
+import java.util.concurrent.Executor;
+import java.util.concurrent.atomic.AtomicLong;
 
 /**
  * Changes the size of an array. This node's bitmap always covers at least the size that the
@@ -50,6 +52,7 @@ public final class ArrayResizer {
   private final ClusterPort cluster;
   private final ArrayChecksumManager checksums;
   private final RedoAreaReservation redo;
+  private final Executor io;
 
   public ArrayResizer(
       ArrayAccessMode access,
@@ -63,7 +66,9 @@ public final class ArrayResizer {
       SuperblockWriter superblocks,
       ClusterPort cluster,
       ArrayChecksumManager checksums,
-      RedoAreaReservation redo) {
+      RedoAreaReservation redo,
+      Executor io) {
+    this.io = io;
     this.access = access;
     this.kind = kind;
     this.maxSectorSize = maxSectorSize;
@@ -80,7 +85,15 @@ public final class ArrayResizer {
 
   /** Implements {@link Members#largestSize}. */
   public long maxSizeSectors() throws IOException {
-    return alignSizeDown(checksums.largestArray(smallestDisk().sectors()));
+    long room = smallestDisk().sectors();
+    long largest = checksums.largestArray(room);
+    if (checksums.isEnabled()) {
+      long usual =
+          ChecksumArea.defaultArrayBytes(room * SectorRange.SECTOR_BYTES, bitmap.header().slots())
+              / SectorRange.SECTOR_BYTES;
+      largest = Math.min(largest, Math.max(usual, members.current().sizeSectors()));
+    }
+    return alignSizeDown(largest);
   }
 
   /** A disk and the number of array sectors for which it has room. */
@@ -103,7 +116,7 @@ public final class ArrayResizer {
     return sectors / step * step;
   }
 
-  /** Implements {@link Members#growSize}. */
+  /** Sets the size, and leaves the bytes of any added space as they are. */
   public void resize(long sectors, boolean force, boolean assumeClean) throws IOException {
     access.checkWritable();
     if (checksums.subsystem().isEmpty() || sectors > members.current().sizeSectors()) {
@@ -119,11 +132,47 @@ public final class ArrayResizer {
       MemberSet set = members.current();
       BitmapGeometry next = checkSize(set, sectors, force);
       if (sectors > set.sizeSectors()) {
-        checksums.growArray(sectors, false, () -> grow(set, next, assumeClean));
+        checksums.growArray(sectors, 0, () -> grow(set, next, assumeClean));
       } else if (sectors < set.sizeSectors()) {
         shrink(set, next);
       }
     });
+  }
+
+  /** Implements {@link Members#beginGrowth}. */
+  public AddedSpaceZeroing beginGrowth(long sectors) throws IOException {
+    access.checkWritable();
+    long current = members.current().sizeSectors();
+    if (sectors <= current) {
+      throw ArrayException.failed(
+          "another command changed the size of the array during the operation; try again");
+    }
+    return new AddedSpaceZeroing(current, checksums.neededSectors(), sectors, io);
+  }
+
+  /**
+   * Zeroes more of the added space, and changes the size if none remains.
+   *
+   * @return the number of bytes that remain to be zeroed
+   */
+  public long continueGrowth(AddedSpaceZeroing zeroing) throws IOException {
+    var remaining = new AtomicLong();
+    resyncCoordinator.runWhileNotCopying(() -> {
+      // Acquiring the lock completes any grow that a dead node had begun.
+      cluster.exclusively(() -> {});
+      MemberSet set = members.current();
+      long used = checksums.neededSectors();
+      zeroing.checkUnchanged(set.sizeSectors(), used);
+      long sectors = zeroing.targetSectors();
+      BitmapGeometry next = checkSize(set, sectors, false);
+      remaining.set(zeroing.step(set));
+      if (remaining.get() == 0) {
+        // A missing member has no zeroes, so the bitmap must cover the space when it returns.
+        checksums.growArray(
+            sectors, Math.min(used, sectors), () -> grow(set, next, set.isComplete()));
+      }
+    });
+    return remaining.get();
   }
 
   /** Implements {@link Members#growZeroed}. */
@@ -135,7 +184,7 @@ public final class ArrayResizer {
       MemberSet set = members.current();
       if (sectors > set.sizeSectors()) {
         BitmapGeometry next = checkSize(set, sectors, false);
-        checksums.growArray(sectors, true, () -> grow(set, next, true));
+        checksums.growArray(sectors, sectors, () -> grow(set, next, true));
       }
     });
   }
@@ -246,12 +295,19 @@ public final class ArrayResizer {
       return "no bitmap has chunks that are large enough; mirrorctl grow %s --bitmap none removes the bitmap"
           .formatted(access.name());
     }
-    return "increase its chunk size first (now %s): mirrorctl grow %s --bitmap %s --bitmap-chunk %s"
+    String change =
+        "mirrorctl grow %s --bitmap %s --bitmap-chunk %s"
+            .formatted(
+                access.name(),
+                kind == BitmapKind.CLUSTERED ? "clustered" : "internal",
+                formatSize(chunk));
+    return "increase its chunk size first (now %s): %s"
         .formatted(
             formatSize(next.chunkBytes()),
-            access.name(),
-            kind == BitmapKind.CLUSTERED ? "clustered" : "internal",
-            formatSize(chunk));
+            checksums.isEnabled()
+                ? "mirrorctl grow %s --checksums off; %s; mirrorctl grow %s --checksums on"
+                    .formatted(access.name(), change, access.name())
+                : change);
   }
 
   private static String formatSize(long bytes) {

@@ -56,7 +56,8 @@ public record ManagementLayer(
             metadata.superblocks(),
             cluster,
             checksums,
-            redo);
+            redo,
+            context.env().io());
     var recordUpdater =
         new DiskFailureRecordUpdater(
             members,

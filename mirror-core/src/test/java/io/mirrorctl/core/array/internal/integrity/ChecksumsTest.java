@@ -65,8 +65,8 @@ class ChecksumsTest {
     ArrayCreation.plan(ChecksumRig.request(disks, 0).withChecksums(Verify.ALL), Env.system())
         .write();
     try (LocalMirror mirror = assemble(disks)) {
-      // The label, the marks and two pages.
-      assertThat(mirror.sizeBytes()).isEqualTo((7 << 20) - 4 * BLOCK);
+      // The label, room for the marks of eight slots, and two pages.
+      assertThat(mirror.sizeBytes()).isEqualTo((7 << 20) - 11 * BLOCK);
       assertThat(mirror.array().notices()).isEmpty();
       assertThat(status(mirror).verify()).isEqualTo(Verify.ALL);
       assertCovered(mirror, disks.get(0));

@@ -248,12 +248,12 @@ class RecoverySourceTest {
 
   @Test
   void aGrowWithinTheLastChunkRepairsItsOldPartAndEqualizesTheNewPart() throws IOException {
-    bench.array.members().growSize(blocks(0, 14).end(), false, false);
+    bench.array.members().growWithResync(blocks(0, 14).end());
     bench.finishBackgroundWork();
     write(bench.array, 12, 1);
     bench.finishBackgroundWork();
     bench.corrupt(0, 12, 9);
-    bench.array.members().growSize(blocks(0, 16).end(), false, false);
+    bench.array.members().growWithResync(blocks(0, 16).end());
     bench.corrupt(0, 15, 7);
     bench.finishBackgroundWork();
 

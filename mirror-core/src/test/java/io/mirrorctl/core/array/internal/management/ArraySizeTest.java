@@ -110,12 +110,16 @@ class ArraySizeTest {
             }));
       }
       for (int round = 0; round < 6; round++) {
-        mirror.array().members().growSize(full, false, false);
+        if (round % 2 == 0) {
+          mirror.array().members().growWithResync(full);
+        } else {
+          mirror.array().members().growSize(full, false, false);
+        }
         assertThat(mirror.sizeBytes()).isEqualTo(full * 512);
         mirror.array().members().growSize(2 * 2048 + round * 2, true, false);
         mirror.array().clearIdleBits();
       }
-      mirror.array().members().growSize(full, false, false);
+      mirror.array().members().growWithResync(full);
       done.set(true);
       for (Future<?> writer : writers) {
         writer.get();

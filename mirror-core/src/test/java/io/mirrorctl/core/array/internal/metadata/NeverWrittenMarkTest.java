@@ -57,7 +57,7 @@ class NeverWrittenMarkTest {
   /** The offset of the tag of slot 0, whose only page begins at byte 8192. */
   private static final int TAG_OFFSET = 8192 + 4096 - 40;
 
-  private static final NewArray SPEC = NewArray.of("test", "disk0", "disk1");
+  private static final NewArray SPEC = NewArray.of("test", "disk0", "disk1").withoutChecksums();
 
   private static void create(NewArray spec, List<SimDisk> disks) throws IOException {
     ArrayCreation.plan(spec.on(disks, Optional.empty()), Env.system()).overwrite();
@@ -279,7 +279,7 @@ class NeverWrittenMarkTest {
 
     List<SimDisk> reused = newDisks(2);
     reused.forEach(disk -> disk.corrupt(4096, new byte[4096]));
-    create(SPEC, reused);
+    create(SPEC.withAssumeClean(), reused);
     assertThat(isNeverWritten(reused)).isFalse();
   }
 }

@@ -87,7 +87,7 @@ class SharedResizeTest {
       assertThatThrownBy(() -> two.write((long) SMALL_CHUNKS * CHUNK, 1, CHUNK))
           .hasMessageContaining("not inside the array");
       divergeBeyondEnd(disks);
-      resize(two, full);
+      two.array().members().growWithResync(full);
       assertSize(cluster, full);
       assertSlotsCover(cluster, full);
       one.write(50L * CHUNK, 7, CHUNK);
