@@ -41,7 +41,7 @@ public record DamageSalvager(
 
   /**
    * Returns the first run of blocks with damaged sectors at or after a sector. Callers must salvage
-   * in this order: removing the middle of a range from a full list would merge other ranges.
+   * in this order: removing the middle of a range splits it, which a full list has no room for.
    */
   public Optional<SectorRange> next(long from) {
     return damagedBlocks(new SectorRange(from, Long.MAX_VALUE)).ranges().stream().findFirst();
