@@ -79,7 +79,7 @@ final class HostUpgrade {
   private final Consumer<String> notes;
   private final InstallationCheck installation;
   private final ServerCheck settings;
-  private final DamageCheck damage;
+  private final ReadErrorCheck damage;
   private final UnitRestarter restarter;
   private final AttachmentUpgrade attachments;
 
@@ -108,7 +108,7 @@ final class HostUpgrade {
     this.notes = notes;
     this.installation = new InstallationCheck(host, home);
     this.settings = new ServerCheck(host, notes);
-    this.damage = new DamageCheck(processes, acceptsReadErrors, notes);
+    this.damage = new ReadErrorCheck(processes, acceptsReadErrors, notes);
     this.restarter = new UnitRestarter(host, processes, timeout);
     this.attachments = new AttachmentUpgrade(processes, timeout);
   }

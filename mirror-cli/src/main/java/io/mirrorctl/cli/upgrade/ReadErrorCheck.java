@@ -18,7 +18,7 @@ import java.util.function.Consumer;
  *
  * @param acceptsReadErrors whether the operator permits such a restart
  */
-record DamageCheck(HostProcesses processes, boolean acceptsReadErrors, Consumer<String> notes) {
+record ReadErrorCheck(HostProcesses processes, boolean acceptsReadErrors, Consumer<String> notes) {
   /** Refuses the restart of the nodes if it would make reads fail. */
   void check(List<NodeClient> nodes) throws CommandException, InterruptedException {
     if (acceptsReadErrors) {
