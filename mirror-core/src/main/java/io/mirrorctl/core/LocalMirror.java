@@ -262,6 +262,7 @@ public final class LocalMirror implements Mirror {
       Env env)
       throws IOException {
     MirrorArray array = MirrorArray.assemble(name, devices, options, port, env);
+    array.damage().loadWithoutChecksums();
     SyncThread sync = new SyncThread(array, port, env);
     sync.start();
     return new LocalMirror(array, sync);

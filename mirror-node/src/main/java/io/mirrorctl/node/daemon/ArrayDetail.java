@@ -79,8 +79,7 @@ public record ArrayDetail(
    *
    * @param coveredBytes the number of bytes that have checksums; the remaining checksums are
    *     computed in the background
-   * @param verifyReads which reads are verified: {@code all}, {@code cached} or, on a shared array,
-   *     {@code none}
+   * @param verifyReads {@code all}; a node of release 0.6 can report {@code cached}
    * @param unresolvedBlocks the number of times that this node has found no copy of a 4096-byte
    *     block that matches its checksum, counted since assembly
    */

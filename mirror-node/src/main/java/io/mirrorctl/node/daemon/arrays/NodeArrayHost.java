@@ -324,7 +324,7 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
   public void offer(RunningArray array) {
     try {
       subscribeToEvents(array);
-      loadDamage(array);
+      array.mirror().damage().loadWithoutChecksums();
       array.shared().ifPresent(shared -> shared.setClients(new FrontEndClients(array, frontEnds)));
       startListeners.forEach(one -> one.accept(array));
       frontEnds.forEach(frontEnd -> frontEnd.offer(array));
@@ -356,22 +356,6 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
           boolean isWarning = nodeEvent.severity().compareTo(Severity.WARNING) >= 0;
           events.publish(nodeEvent, LOG, isWarning ? Level.WARNING : Level.INFO);
         });
-  }
-
-  /**
-   * Loads the record of damaged sectors if the array's checksums are off. Even without checksums, a
-   * write must remove the sectors that it overwrites from the record. Otherwise, those sectors
-   * would still be listed as damaged when checksums are turned on again.
-   */
-  private static void loadDamage(RunningArray array) {
-    if (array.mirror().checksums().status().isEmpty()) {
-      try {
-        array.mirror().damage().refresh();
-      } catch (IOException e) {
-        LOG.log(
-            Level.WARNING, "{0}: cannot read the damage record: {1}", array.name(), e.getMessage());
-      }
-    }
   }
 
   @Override

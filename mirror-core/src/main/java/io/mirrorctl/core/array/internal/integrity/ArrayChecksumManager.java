@@ -90,9 +90,6 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
   /** Whether checksums are off only for the duration of a shrink. */
   private volatile boolean isShrinking;
 
-  /** Whether the damage record is known to reflect all writes, even if checksums are off now. */
-  private volatile boolean hasSeenAllWrites;
-
   /** Whether the checksum label must be read again because another node has proposed a change. */
   private volatile boolean labelMayChange;
 
@@ -236,7 +233,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
         active.table().markUnknown(SectorRange.coveringBytes(0, arrayBytes()));
       }
       load(active, isAlone);
-      hasSeenAllWrites = true;
+
       return wasLabelErased
           ? List.of("checksums are being recomputed, because a grow was interrupted")
           : List.of();
@@ -287,6 +284,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
    */
   private String recomputeIfPossible(Label label) throws IOException {
     String cause = "another program, or an earlier release, has used the array";
+    damage.doubtDamage();
 
     if (ChecksumStorage.readLabels(uuid, slots(), members.current()).size()
         < members.current().inSync().size()) {
@@ -377,10 +375,6 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
 
   private void enable(ChecksumArea area) throws IOException {
     damage.refresh(); // Sectors that are known to be damaged must not get new checksums.
-    if (!hasSeenAllWrites) {
-      damage.doubtDamage();
-      hasSeenAllWrites = true;
-    }
 
     ChecksumSubsystem active = createSubsystem(area);
     active.table().advanceKind(cluster.checksumSupport().kindOfNewChecksums());

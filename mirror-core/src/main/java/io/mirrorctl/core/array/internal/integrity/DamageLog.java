@@ -226,6 +226,7 @@ public final class DamageLog {
    * record may have overwritten them. The caller holds the cluster's token lock.
    */
   void doubtDamage() throws IOException {
+    refresh();
     update(r -> r.withSectors(BadBlockLog.EMPTY, r.differing(), r.uncertain().union(r.damaged())));
     if (needsSaving()) {
       write();
@@ -331,6 +332,20 @@ public final class DamageLog {
       list.ranges().forEach(range -> sectors.add(Range.closedOpen(range.start(), range.end())));
     }
     return sectors;
+  }
+
+  /**
+   * Loads the record if the array's checksums are off. Even then, a write must remove its sectors
+   * from the record, or they would be unreadable when checksums are turned on again.
+   */
+  public void loadWithoutChecksums() {
+    if (scope.get().isEmpty()) {
+      try {
+        refresh();
+      } catch (IOException e) {
+        LOG.log(Level.WARNING, "cannot read the damage record: {0}", e.getMessage());
+      }
+    }
   }
 
   /** Reads the record from the members, and applies this node's unsaved changes to it. */

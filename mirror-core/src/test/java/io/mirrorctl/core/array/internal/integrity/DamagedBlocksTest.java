@@ -10,6 +10,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.assertj.core.api.Assertions.catchThrowable;
 
+import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ArrayRig;
@@ -165,17 +166,17 @@ class DamagedBlocksTest {
   }
 
   @Test
-  void damageBecomesUncertainIfTheArrayHasStartedWithoutChecksums() throws IOException {
+  void aProgramThatWritesWhileChecksumsAreOffEndsTheDamage() throws IOException {
     damage(1);
     assertDamaged(bench.array, BLOCK_BYTES, BLOCK_BYTES);
     bench.array.checksums().turnOff();
-    bench.restart();
-    write(bench.array, 1, 5);
+    bench.array.close();
 
-    bench.array.checksums().turnOn(Checksums.Verify.ALL, ChecksumBench.VALUES_PER_PAGE);
-
-    assertReadable(bench.array, 1, 5);
-    assertThat(bench.findings().uncertain().ranges()).containsExactly(blocks(1, 1));
+    try (LocalMirror mirror = ArrayRig.assemble(ArrayRig.reopen(bench.disks))) {
+      write(mirror.array(), 1, 5);
+      mirror.array().checksums().turnOn(Checksums.Verify.ALL, ChecksumBench.VALUES_PER_PAGE);
+      assertReadable(mirror.array(), 1, 5);
+    }
   }
 
   @Test

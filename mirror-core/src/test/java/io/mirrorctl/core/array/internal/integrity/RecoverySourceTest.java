@@ -112,6 +112,7 @@ class RecoverySourceTest {
     bench.corrupt(1, 1, 9);
     var _ = check(bench.array, new Correction.Off());
     bench.array.checksums().turnOff();
+    bench.restart();
     bench.array.checksums().turnOn(Checksums.Verify.CACHED, ChecksumBench.VALUES_PER_PAGE);
     bench.finishBackgroundWork();
     bench.restart();
