@@ -1,6 +1,7 @@
 package io.mirrorctl.node;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
 import com.google.common.collect.Range;
@@ -8,7 +9,9 @@ import com.google.common.collect.RangeSet;
 import com.google.common.collect.TreeRangeSet;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.ForwardingDevice;
+import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.iscsi.PlainInitiator;
@@ -18,6 +21,7 @@ import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.IscsiHosts.Host;
+import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -26,6 +30,7 @@ import java.util.Arrays;
 import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
+import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
@@ -48,6 +53,8 @@ class WriteThroughTest {
   private final RangeSet<Long> changed = TreeRangeSet.create();
 
   private final RangeSet<Long> cached = TreeRangeSet.create();
+
+  private final AtomicBoolean losesCache = new AtomicBoolean();
 
   private interface Command {
     void run() throws IOException;
@@ -87,6 +94,9 @@ class WriteThroughTest {
 
     @Override
     public void flush() throws IOException {
+      if (losesCache.get()) {
+        throw new DeviceException(IoFailure.VOLATILE_LOSS, "the cache is lost");
+      }
       synchronized (cached) {
         super.flush();
         cached.clear();
@@ -227,6 +237,24 @@ class WriteThroughTest {
             NbdDevice.attach(
                 export(hosts.start("a")), NbdClientConfig.DEFAULT, host, false, Env.system())) {
       assertCached(write(client, SECTOR));
+    }
+  }
+
+  @Test
+  void aProgramLearnsOfALossThatHasFailedAnotherClientsFlush() throws Exception {
+    try (IscsiHosts hosts = hosts()) {
+      Host host = hosts.start("a");
+      var _ =
+          host.node.execute(new NodeRequest.Fail("vol", hosts.assemble(false).disks().getFirst()));
+      try (BlockDevice program = host.node.device("vol");
+          BlockDevice other = host.node.device("vol")) {
+        write(program, SECTOR).run();
+        losesCache.set(true);
+        assertThatThrownBy(other::flush).isInstanceOf(IOException.class);
+        losesCache.set(false);
+
+        assertThatThrownBy(program::flush).isInstanceOf(DeviceException.class);
+      }
     }
   }
 

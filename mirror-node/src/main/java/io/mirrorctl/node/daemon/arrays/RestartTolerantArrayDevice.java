@@ -16,6 +16,7 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.List;
 import java.util.Set;
+import java.util.concurrent.atomic.AtomicLong;
 
 /**
  * A block device that represents an array of this node and remains valid even if the array goes
@@ -214,11 +215,28 @@ public abstract class RestartTolerantArrayDevice implements BlockDevice {
     private volatile RunningArray lastInstance;
 
     private final Runnable onClose;
+    private final AtomicLong reportedLosses;
 
     InProcessDevice(RunningArrayRegistry arrays, RunningArray array, Runnable onClose) {
       this.onClose = onClose;
       this.arrays = arrays;
       this.lastInstance = array;
+      this.reportedLosses = new AtomicLong(losses());
+    }
+
+    /** Also reports a loss of writes that has already failed the flush of another client. */
+    @Override
+    public void flush() throws IOException {
+      long before = reportedLosses.get();
+      try {
+        super.flush();
+      } finally {
+        reportedLosses.accumulateAndGet(losses(), Math::max);
+      }
+      if (reportedLosses.get() > before) {
+        throw new DeviceException(
+            IoFailure.VOLATILE_LOSS, name() + ": unflushed writes may have been lost; repeat them");
+      }
     }
 
     @Override
