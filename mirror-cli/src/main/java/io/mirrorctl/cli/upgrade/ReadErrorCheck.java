@@ -74,7 +74,6 @@ record ReadErrorCheck(HostProcesses processes, boolean acceptsReadErrors, Consum
     the node was not restarted, because reads of damaged sectors would then fail, whereas its release returns their wrong data. These arrays have damaged sectors: %s. Try the following for each, in this order, and then run mirrorctl upgrade again:
       1. Re-add any missing disk, and run mirrorctl check NAME --mend.
       2. Restore the affected files from a backup. mirrorctl check NAME --list shows the sectors.
-      3. Accept the wrong data permanently with mirrorctl repair NAME. On this node's release, that also overwrites any copies that differ, without saving them.
     To accept the read errors instead, run mirrorctl upgrade --accept-read-errors. Afterwards, mirrorctl repair NAME --accept saves the copies and makes the sectors readable\
     """
         .formatted(String.join(", ", damaged));
