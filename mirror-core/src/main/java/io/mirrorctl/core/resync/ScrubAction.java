@@ -10,6 +10,7 @@ import io.mirrorctl.core.array.internal.integrity.BackgroundChecksumUpdater;
 import io.mirrorctl.core.array.internal.integrity.DamageLog;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.DamageRecord;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
@@ -26,6 +27,10 @@ final class ScrubAction implements SyncThread.Action {
   private final HoleFinder holes;
   private final DamageLog damage;
   private final boolean isResumable;
+
+  /** Whether a salvage checks the whole array, because the damaged list may have overflowed. */
+  private final boolean searchesForDamage;
+
   private final BackgroundChecksumUpdater checksums;
   private final Scrubbing.Correction correction;
   private final SyncSpeedLimiter limiter;
@@ -63,6 +68,8 @@ final class ScrubAction implements SyncThread.Action {
     this.holes = new HoleFinder(scrubbing);
     this.checksums = array.checksums().work();
     this.correction = correction;
+    this.searchesForDamage =
+        isSalvage() && damage.findings().damaged().ranges().size() == DamageRecord.MAX_RANGES;
     this.limiter = limiter;
     this.thread = thread;
     this.env = env;
@@ -95,7 +102,7 @@ final class ScrubAction implements SyncThread.Action {
     scrubbing.prepare(correction); // The request may have waited for other nodes.
     ResyncWindowAnnouncer windows =
         thread.newWindowAnnouncer(
-            permit, isSalvage() ? (from, _) -> scrubbing.nextDamaged(from) : scrubbing::ahead);
+            permit, followsList() ? (from, _) -> scrubbing.nextDamaged(from) : scrubbing::ahead);
     try {
       Optional<ScrubReport> report = check(permit, windows);
       checkpoint();
@@ -121,8 +128,7 @@ final class ScrubAction implements SyncThread.Action {
       throws IOException, InterruptedException {
     for (List<SectorRange> next = nextBatch(); !next.isEmpty(); next = nextBatch()) {
       List<SectorRange> batch = windows.enter(next);
-      ParallelRangeRunner.runAll(batch, range -> scrubbing.scrub(range, correction), env)
-          .forEach(this::recordOutcome);
+      ParallelRangeRunner.runAll(batch, this::scrub, env).forEach(this::recordOutcome);
       visitedSectors += SyncThread.totalSectors(batch);
       position = Math.min(batch.getLast().end(), scrubbing.sizeSectors());
       checksums.checkpoint();
@@ -145,6 +151,17 @@ final class ScrubAction implements SyncThread.Action {
     return Optional.of(report(true));
   }
 
+  private boolean followsList() {
+    return isSalvage() && !searchesForDamage;
+  }
+
+  private ScrubOutcome scrub(SectorRange range) throws IOException {
+    if (searchesForDamage) {
+      var _ = scrubbing.scrub(range, new Scrubbing.Correction.Mend());
+    }
+    return scrubbing.scrub(range, correction);
+  }
+
   private ScrubReport report(boolean complete) {
     return new ScrubReport(
         name(),
@@ -161,7 +178,7 @@ final class ScrubAction implements SyncThread.Action {
   }
 
   private List<SectorRange> nextBatch() throws IOException {
-    if (isSalvage()) {
+    if (followsList()) {
       return scrubbing.nextDamaged(position).stream().toList();
     }
     if (HoleFinder.isAllowedBy(thread.speed()) && position < scrubbing.sizeSectors()) {

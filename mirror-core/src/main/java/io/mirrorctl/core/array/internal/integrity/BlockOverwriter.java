@@ -13,14 +13,14 @@ import io.mirrorctl.core.block.WriteOption;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
+import java.util.Collection;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.stream.Collectors;
 
 /**
- * Writes the copies that a repair has chosen to the other members. Like a client's write, such a
- * write is recorded in the bitmap and replaces the checksums of its blocks.
+ * Writes the copies that a repair has chosen to the other members.
  *
  * <p>Threading: any thread. The caller must hold the range lock and, if the array is shared, a
  * resync window.
@@ -79,10 +79,47 @@ public record BlockOverwriter(
     }
   }
 
-  /** Writes the chosen copy to each writable member that is not known to hold it. */
+  /**
+   * Writes a copy that matches a valid checksum to the given members, unless they hold it. The
+   * write sets no bit in the bitmap, because a crash would then void the proof (invariant I15).
+   */
+  void writeProven(Copies copies, Choice choice, Collection<MirrorLeg> members) throws IOException {
+    SectorRange range = choice.sectors();
+    ByteBuffer data = copies.of(range).get(choice.source());
+    try {
+      for (MirrorLeg leg : members) {
+        if (!choice.holders().contains(leg.member())) {
+          boolean _ =
+              checksums
+                  .subsystem()
+                  .orElseThrow()
+                  .verifier()
+                  .rewrite(leg.member(), range, data.duplicate());
+        }
+      }
+    } finally {
+      checksums.corruptionReporter().changeCounters().recordChange(range);
+    }
+  }
+
+  /**
+   * Archives the other copies, and writes the chosen one to each writable member that is not known
+   * to hold it. Like a client's write, this sets bits in the bitmap and replaces the checksums.
+   */
   void write(Copies copies, Choice choice) throws IOException {
     SectorRange range = choice.sectors();
     ByteBuffer data = copies.of(range).get(choice.source());
+    copies
+        .of(range)
+        .forEach((leg, copy) -> {
+          if (!choice.holders().contains(leg.member())) {
+            checksums
+                .damage()
+                .discarded()
+                .add(
+                    new OverwrittenCopyArchiver.Copy(leg.member().uuid(), range, copy.duplicate()));
+          }
+        });
     bitmap.startWrite(range);
     boolean reachedAllMembers = false;
     try {

@@ -286,8 +286,7 @@ public final class ChecksumVerifier implements ReadRepairDataVerifier {
    * if the write is interrupted. A member that does not retain the written data is marked as
    * faulty.
    */
-  private boolean rewrite(Member member, SectorRange range, ByteBuffer correctData)
-      throws IOException {
+  boolean rewrite(Member member, SectorRange range, ByteBuffer correctData) throws IOException {
     Optional<ParallelMemberIo.Failure> failure;
     gate.enter();
     try {

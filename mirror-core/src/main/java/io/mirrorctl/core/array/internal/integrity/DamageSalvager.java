@@ -161,11 +161,11 @@ public record DamageSalvager(
     BadBlockLog accepted = BadBlockLog.of(unproven.stream().map(Choice::sectors).toList());
     checksums.damage().uncertain(accepted);
     for (Choice choice : unproven) {
-      archiveOtherCopies(copies, choice);
+
       overwriter.write(copies, choice);
     }
     for (Choice choice : proven) {
-      overwriter.write(copies, choice);
+      overwriter.writeProven(copies, choice, members.readable());
     }
     BadBlockLog all = BadBlockLog.of(copies.range());
     checksums.damage().compared(all, all, BadBlockLog.EMPTY, BadBlockLog.EMPTY);
@@ -186,20 +186,5 @@ public record DamageSalvager(
             !overwriter.bitmap().isAnyNeeded(range),
             copies.images()::containsKey)
         .orElse(copies.images().keySet().iterator().next());
-  }
-
-  private void archiveOtherCopies(Copies copies, Choice choice) {
-    copies
-        .of(choice.sectors())
-        .forEach((leg, data) -> {
-          if (!choice.holders().contains(leg.member())) {
-            checksums
-                .damage()
-                .discarded()
-                .add(
-                    new OverwrittenCopyArchiver.Copy(
-                        leg.member().uuid(), choice.sectors(), data.duplicate()));
-          }
-        });
   }
 }

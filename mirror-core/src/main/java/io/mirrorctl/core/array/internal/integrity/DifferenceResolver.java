@@ -2,6 +2,7 @@ package io.mirrorctl.core.array.internal.integrity;
 
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 
+import com.google.common.collect.Maps;
 import io.mirrorctl.core.array.internal.integrity.BlockOverwriter.Choice;
 import io.mirrorctl.core.array.internal.integrity.BlockOverwriter.Copies;
 import io.mirrorctl.core.array.internal.member.MirrorLeg;
@@ -15,6 +16,8 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
+import java.util.stream.Stream;
 
 /**
  * Makes the differing blocks of a range equal for a repair. Each block is decided separately, and
@@ -49,6 +52,7 @@ public record DifferenceResolver(BlockOverwriter overwriter, DamageLog damage) {
   public Result resolve(MemberRangeBuffers buffers, BlockChecksums values, Optional<Source> source)
       throws IOException {
     var copies = new Copies(buffers.range(), buffers.images());
+    List<Choice> proven = new ArrayList<>();
     List<Choice> choices = new ArrayList<>();
     List<SectorRange> undecided = new ArrayList<>();
     for (SectorRange block : copies.blocks()) {
@@ -59,16 +63,27 @@ public record DifferenceResolver(BlockOverwriter overwriter, DamageLog damage) {
               : BlockChecksums.NONE;
       if (candidates.values().stream().distinct().count() > 1
           && !isDamaged(block, candidates, checksum)) {
-        choose(candidates, checksum, source)
+        choose(candidates, buffers.substituted(), checksum, source)
             .ifPresentOrElse(
-                leg -> Choice.of(block, candidates, leg).addTo(choices),
+                leg ->
+                    Choice.of(block, candidates, leg)
+                        .addTo(
+                            ChecksumFunction.matches(checksum, candidates.get(leg))
+                                    && !RepairSourceSelector.isAmbiguous(candidates, checksum)
+                                ? proven
+                                : choices),
                 () -> undecided.add(block));
       }
+    }
+    for (Choice choice : proven) {
+      overwriter.writeProven(copies, choice, copies.images().keySet());
     }
     for (Choice choice : choices) {
       overwriter.write(copies, choice);
     }
-    BadBlockLog written = BadBlockLog.of(choices.stream().map(Choice::sectors).toList());
+    BadBlockLog written =
+        BadBlockLog.of(
+            Stream.concat(proven.stream(), choices.stream()).map(Choice::sectors).toList());
     if (!written.isEmpty() && damage.isListed(copies.range())) {
       damage.compared(written, BadBlockLog.EMPTY, BadBlockLog.EMPTY, BadBlockLog.EMPTY);
     }
@@ -86,8 +101,15 @@ public record DifferenceResolver(BlockOverwriter overwriter, DamageLog damage) {
   }
 
   private static Optional<MirrorLeg> choose(
-      Map<MirrorLeg, ByteBuffer> copies, int checksum, Optional<Source> source) {
-    Optional<MirrorLeg> proven = RepairSourceSelector.findProven(copies, checksum);
+      Map<MirrorLeg, ByteBuffer> copies,
+      Set<MirrorLeg> substituted,
+      int checksum,
+      Optional<Source> source) {
+    Optional<MirrorLeg> proven =
+        RepairSourceSelector.findMatching(copies, checksum)
+            .or(() ->
+                RepairSourceSelector.findProven(
+                    Maps.filterKeys(copies, leg -> !substituted.contains(leg)), checksum));
     if (source.isEmpty()) {
       return proven;
     }

@@ -16,10 +16,12 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.Collections;
+import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.SortedMap;
 import java.util.TreeMap;
 import java.util.concurrent.Executor;
@@ -35,6 +37,7 @@ public final class MemberRangeBuffers implements AutoCloseable {
   private final AlignedBuffers buffers = AlignedBuffers.shared();
   private final SectorRange range;
   private final Map<MirrorLeg, ByteBuffer> images = new LinkedHashMap<>();
+  private final Set<MirrorLeg> substituted = new HashSet<>();
   private boolean isHole;
 
   private MemberRangeBuffers(SectorRange range) {
@@ -56,6 +59,7 @@ public final class MemberRangeBuffers implements AutoCloseable {
       boolean read = false;
       try {
         for (ParallelMemberIo.Failure failure : readAll(copies, skipsHole)) {
+          copies.substituted.add(failure.leg());
           repair.readInWindow(
               failure, range.startBytes(), copies.images.get(failure.leg()).duplicate());
         }
@@ -108,6 +112,11 @@ public final class MemberRangeBuffers implements AutoCloseable {
    */
   public Map<MirrorLeg, ByteBuffer> images() {
     return Collections.unmodifiableMap(images);
+  }
+
+  /** Returns the members that had a read error, so that their images contain data of others. */
+  Set<MirrorLeg> substituted() {
+    return Collections.unmodifiableSet(substituted);
   }
 
   public boolean areEqual() {

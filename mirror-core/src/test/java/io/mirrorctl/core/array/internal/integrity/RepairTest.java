@@ -16,12 +16,17 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.array.ChecksumBench;
 import io.mirrorctl.core.array.ChecksumRig;
 import io.mirrorctl.core.array.Scrubbing.Correction;
+import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.DamageRecord;
 import io.mirrorctl.core.resync.ScrubReport;
 import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.core.simulation.SimFault;
 import io.mirrorctl.core.simulation.SimOperation;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -29,12 +34,14 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /** Tests which blocks a repair writes, and from which copy. */
 @ExtendWith(SuppressLogging.class)
@@ -67,6 +74,90 @@ class RepairTest {
       }
     });
     return written;
+  }
+
+  @ParameterizedTest
+  @ValueSource(ints = {0, 1})
+  void aMemberWithAReadErrorHasNoVote(int corrupt) throws IOException {
+    List<SimDisk> disks = withoutChecksums(3);
+    rot(disks.get(corrupt), 5, 1);
+    try (LocalMirror mirror = assemble(disks)) {
+      SimDisk third = disks.get(2);
+      third.inject(
+          SimFault.reads(ArrayRig.onDisk(third, 5 * BLOCK, BLOCK), IoFailure.MEDIUM)
+              .healedByRewrite());
+
+      assertThat(scrub(mirror, new Correction.Repair()).undecidedSectors()).isOne();
+      assertThat(stored(disks.get(1 - corrupt), 5)).isEqualTo(original(5));
+    }
+  }
+
+  @Test
+  void theCopyThatLosesAVoteIsArchived() throws IOException {
+    List<SimDisk> disks = withoutChecksums(3);
+    rot(disks.get(0), 5, 1);
+    ByteBuffer loser = ByteBuffer.wrap(stored(disks.get(0), 5));
+    try (LocalMirror mirror = assemble(disks)) {
+      var _ = scrub(mirror, new Correction.Repair());
+
+      List<ByteBuffer> saved = new ArrayList<>();
+      mirror.array().damage().discarded().archiveTo(copy -> saved.add(copy.data()));
+      assertThat(saved).containsExactly(loser);
+    }
+  }
+
+  static Stream<Correction> provenRepairs() {
+    return Stream.of(new Correction.Accept(), new Correction.FromDiskUnlessRefuted("disk2"));
+  }
+
+  @ParameterizedTest
+  @MethodSource("provenRepairs")
+  void aCrashDuringARepairKeepsTheCopyThatTheChecksumProves(Correction correction)
+      throws IOException {
+    List<SimDisk> disks = ChecksumRig.covered(3);
+    rot(disks.get(0), 5, 1);
+    rot(disks.get(1), 5, 1);
+    List<SimDisk.Snapshot> atCrash = new CopyOnWriteArrayList<>();
+    try (LocalMirror mirror = assemble(disks)) {
+      mirror.array().damage().found(BadBlockLog.of(ChecksumBench.blocks(5, 1)));
+      SectorRange block = ArrayRig.onDisk(disks.get(0), 5 * BLOCK, BLOCK);
+      var _ =
+          ChecksumBench.once(
+              disks.get(0)::setHook,
+              operation -> operation.changes(block),
+              () -> disks.forEach(disk -> atCrash.add(disk.snapshot())));
+      var _ = scrub(mirror, correction);
+    }
+    for (int i = 0; i < disks.size(); i++) {
+      disks.get(i).restore(atCrash.get(i));
+    }
+
+    try (LocalMirror mirror = assemble(reopen(disks))) {
+      ArrayRig.awaitInSync(mirror);
+      assertThat(ArrayRig.read(mirror, 5 * BLOCK, BLOCK)).isEqualTo(original(5));
+    }
+  }
+
+  @Test
+  void aSalvageFindsTheDamageThatAFullListOmits() throws IOException {
+    List<SimDisk> disks = ChecksumRig.covered(2);
+    int last = SIZE / BLOCK - 1;
+    for (SimDisk disk : disks) {
+      rot(disk, last, 1);
+    }
+    try (LocalMirror mirror = assemble(disks)) {
+      mirror
+          .array()
+          .damage()
+          .found(
+              BadBlockLog.of(
+                  IntStream.range(0, DamageRecord.MAX_RANGES)
+                      .mapToObj(i -> SectorRange.ofLength(2L * i, 1))
+                      .toList()));
+
+      assertThat(scrub(mirror, new Correction.Accept()).acceptedSectors()).isEqualTo(8);
+      assertThat(ArrayRig.read(mirror, last * BLOCK, BLOCK)).isEqualTo(stored(disks.get(0), last));
+    }
   }
 
   static Stream<Correction> plainRepairs() {
