@@ -30,6 +30,7 @@ import io.mirrorctl.core.format.SuperblockErasure;
 import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.format.content.DiskReuseDetector;
 import io.mirrorctl.core.format.content.ExistingDataDetector;
+import io.mirrorctl.core.format.content.FormerArrayData;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.ByteBuffer;
@@ -38,6 +39,7 @@ import java.util.Arrays;
 import java.util.Collections;
 import java.util.List;
 import java.util.Optional;
+import java.util.OptionalLong;
 import java.util.UUID;
 import java.util.function.LongConsumer;
 import java.util.stream.IntStream;
@@ -335,18 +337,47 @@ public final class ArrayCreation {
     if (request.checksums().isEmpty() || request.bitmap() == BitmapKind.NONE) {
       return request;
     }
-    MemberLayout layout = layout(request, request.sizeSectors());
-    long fitting = Math.min(wholeBlocks(layout.size()), maxSectorsWithChecksums(layout));
-    return formerSectors(request, layout) > fitting
-        ? request.withChecksums(Optional.empty())
-        : request;
+    long dataOffset = dataOffset(request, false);
+    MemberLayout layout = layout(request, dataOffset, request.sizeSectors());
+    long former = formerSectors(request, layout);
+    if (former > Math.min(wholeBlocks(layout.size()), maxSectorsWithChecksums(layout))) {
+      return request.withChecksums(Optional.empty());
+    }
+    // The recorded size is no proof: it may be lost, or come from an attempt with a wrong size.
+    if (request.assumeClean() || former > 0) {
+      var area =
+          new ChecksumArea(
+              sizeWithChecksums(request, layout, former) * SectorRange.SECTOR_BYTES,
+              layout.slots(),
+              ChecksumArea.MAX_VALUES_PER_PAGE);
+      for (BlockDevice member : request.members()) {
+        if (FormerArrayData.mayLieIn(member, layout.dataOffset(), area)) {
+          return request.withChecksums(Optional.empty());
+        }
+      }
+    }
+    return request;
+  }
+
+  /** Returns the first data sector. The data of a former array stays where it is. */
+  private static long dataOffset(Request request, boolean erase) throws IOException {
+    OptionalLong former =
+        erase ? OptionalLong.empty() : FormerArrayData.start(request.members().getFirst());
+    long sectors = sectors(smallestDisk(request));
+    return former.isPresent() && former.getAsLong() < sectors
+        ? former.getAsLong()
+        : MemberLayout.defaultDataOffset(sectors);
+  }
+
+  private static BlockDevice smallestDisk(Request request) {
+    return Collections.min(request.disks(), comparingLong(ArrayCreation::sectors));
   }
 
   /** Returns how many sectors of the data area a former array has used, at most. */
   private static long formerSectors(Request request, MemberLayout layout) throws IOException {
     long end = layout.dataOffset();
     for (BlockDevice member : request.members()) {
-      end = Math.max(end, ExistingDataDetector.arrayDataEnd(member, layout.dataOffset()));
+      end = Math.max(end, FormerArrayData.end(member, layout.dataOffset()));
     }
     return end - layout.dataOffset();
   }
@@ -376,14 +407,15 @@ public final class ArrayCreation {
         neverWritten = false;
       }
     }
-    MemberLayout layout = layout(request, request.sizeSectors());
+    long dataOffset = dataOffset(request, erase);
+    MemberLayout layout = layout(request, dataOffset, request.sizeSectors());
     if (request.checksums().isPresent()) {
       long former = erase ? 0 : formerSectors(request, layout);
-      layout = layout(request, sizeWithChecksums(request, layout, former));
+      layout = layout(request, dataOffset, sizeWithChecksums(request, layout, former));
     }
     long unit = Math.max(unitSectors(disks), request.logicalBlockSize() / SectorRange.SECTOR_BYTES);
     if (layout.size() % unit != 0) {
-      layout = layout(request, layout.size() / unit * unit);
+      layout = layout(request, dataOffset, layout.size() / unit * unit);
     }
     return new ArrayCreation(
         request,
@@ -492,12 +524,18 @@ public final class ArrayCreation {
   }
 
   /** Returns the layout of the smallest disk. */
-  private static MemberLayout layout(Request request, long size) throws ArrayException {
-    BlockDevice disk = Collections.min(request.disks(), comparingLong(ArrayCreation::sectors));
+  private static MemberLayout layout(Request request, long dataOffset, long size)
+      throws ArrayException {
+    BlockDevice disk = smallestDisk(request);
     MemberLayout layout =
         requireFit(
             MemberLayout.plan(
-                sectors(disk), size, request.bitmap(), request.slots(), request.chunkBytes()),
+                sectors(disk),
+                dataOffset,
+                size,
+                request.bitmap(),
+                request.slots(),
+                request.chunkBytes()),
             disk);
     return request.badBlockLog() ? requireFit(layout.withBadBlockLog(), disk) : layout;
   }
@@ -529,7 +567,7 @@ public final class ArrayCreation {
     Optional<String> existingData = ExistingDataDetector.find(disk);
     if (existingData.isPresent() && !force) {
       throw ArrayException.refused(
-              "%s holds %s; use an empty disk, or back this one up first; --erase zeroes it, whereas --force overwrites it only in part and lets the array show the rest; either way, its contents are lost"
+              "%s holds %s; use an empty disk, or back this one up first; --erase zeroes it, and its contents are lost; --force overwrites it only in part, which preserves the data of a former array, and lets the new array show the remains of anything else"
                   .formatted(disk.name(), existingData.get()))
           .offering(ArrayException.Option.ERASE, ArrayException.Option.FORCE);
     }

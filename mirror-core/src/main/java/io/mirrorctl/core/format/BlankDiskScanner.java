@@ -48,12 +48,19 @@ public final class BlankDiskScanner {
    * @param from the offset before which data is ignored
    */
   public OptionalLong findData(long from) throws IOException {
-    long size = device.sizeBytes();
-    long head = Math.min(size, EDGE_BYTES);
-    long tail = Math.max(head, size - EDGE_BYTES);
+    return findData(from, Math.min(device.sizeBytes(), EDGE_BYTES), device.sizeBytes());
+  }
+
+  /** Searches a range of bytes in the way that {@link #findData(long)} searches the device. */
+  public OptionalLong findData(long from, long to) throws IOException {
+    return findData(from, Math.min(to, from + EDGE_BYTES), to);
+  }
+
+  private OptionalLong findData(long from, long head, long end) throws IOException {
+    long tail = Math.max(head, end - EDGE_BYTES);
     OptionalLong found = findIn(from, head);
     if (found.isEmpty()) {
-      found = findIn(tail, size);
+      found = findIn(tail, end);
     }
     if (found.isPresent()) {
       return found;

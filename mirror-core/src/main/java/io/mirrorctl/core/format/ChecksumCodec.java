@@ -165,6 +165,11 @@ public final class ChecksumCodec {
                 b.getLong(AT_CONVERTED)));
   }
 
+  /** Returns whether the block is, or once was, the checksum label of any array. */
+  public static boolean looksLikeLabel(ByteBuffer block) {
+    return LABEL.hasMagic(block);
+  }
+
   private static ChecksumKind kindOf(ByteBuffer label) {
     int flags = label.getInt(AT_FLAGS);
     if (isCombined(label)) {

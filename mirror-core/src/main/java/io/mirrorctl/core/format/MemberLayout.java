@@ -78,12 +78,27 @@ public record MemberLayout(
    */
   public static Outcome plan(
       long deviceSectors, long sizeSectors, BitmapKind kind, int nodes, long chunkBytes) {
+    return plan(
+        deviceSectors, defaultDataOffset(deviceSectors), sizeSectors, kind, nodes, chunkBytes);
+  }
+
+  /**
+   * Plans a layout whose data starts at the given sector, or later if the bitmap needs the room.
+   *
+   * @param dataOffset at least 1 MiB, in sectors
+   */
+  public static Outcome plan(
+      long deviceSectors,
+      long dataOffset,
+      long sizeSectors,
+      BitmapKind kind,
+      int nodes,
+      long chunkBytes) {
     checkArgument(deviceSectors >= 0, "invalid device size of %s sectors", deviceSectors);
     Optional<String> badInput = validationError(sizeSectors, kind, nodes, chunkBytes);
     if (badInput.isPresent()) {
       return new Outcome.Refused(badInput.get());
     }
-    long dataOffset = defaultDataOffset(deviceSectors);
     long size = evenSize(deviceSectors, dataOffset, sizeSectors);
     if (size < MIN_DATA_SECTORS || size > deviceSectors - dataOffset) {
       return tooSmall(deviceSectors, dataOffset, sizeSectors);
@@ -193,7 +208,7 @@ public record MemberLayout(
   }
 
   /** Returns the first data sector that mdadm would choose for a device. */
-  static long defaultDataOffset(long deviceSectors) {
+  public static long defaultDataOffset(long deviceSectors) {
     long headroom = 128 * MIB_SECTORS;
     while (headroom << 10 > deviceSectors) {
       headroom >>= 1;

@@ -43,7 +43,7 @@ public record RepairResult(
     }
     if (damagedBytes() > 0) {
       parts.add(
-          "%s remain damaged, so reads of these sectors fail; bring back any missing copy, or restore the affected files from a backup. To salvage the damaged data instead, run mirrorctl repair %s --accept"
+          "%s remain damaged, so reads of these sectors fail; bring back any missing copy, or restore the affected files from a backup. To salvage the damaged data instead, with --force if a copy is still missing, run mirrorctl repair %s --accept"
               .formatted(ByteSize.format(damagedBytes()), array));
     }
     return parts.isEmpty() ? Optional.empty() : Optional.of(String.join(". Also, ", parts));

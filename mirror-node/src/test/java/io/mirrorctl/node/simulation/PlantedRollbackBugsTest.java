@@ -122,7 +122,7 @@ class PlantedRollbackBugsTest {
                 "wrong.overlaps(sectors)",
                 "false"),
             "damageThatNoCheckHasFoundIsRepairedWithoutUndo",
-            "blocks with outdated checksums"),
+            "no fault explains the error"),
         Arguments.of(
             PlantedBug.of(
                 "rollback-resync: the comparison does not wait for the takeover and its resync",

@@ -250,7 +250,7 @@ abstract class ArrayRequestSubcommand extends NodeSubcommand {
     if (damaged > 0) {
       throw new CommandException(
           ExitCode.FAILED,
-          "the rebuild is complete, but no disk had a copy that matched the checksums for %s of data; run mirrorctl check %s --mend to repair what is recoverable and list the remaining sectors"
+          "the rebuild is complete, but %s of data is listed as damaged; run mirrorctl check %s --mend, which repairs it if a disk has an intact copy, and lists the remaining sectors"
               .formatted(ByteSize.format(damaged), array()));
     }
   }

@@ -136,7 +136,7 @@ final class DataDamageReportFormatter {
   static String advice(String array, Kind kind) {
     return switch (kind) {
       case DAMAGED ->
-          "reads of damaged sectors fail; bring back any missing copy, or restore the affected files from a backup. As a last resort, salvage the damaged data: mirrorctl repair %s --accept"
+          "reads of damaged sectors fail; bring back any missing copy, or restore the affected files from a backup. As a last resort, salvage the damaged data, with --force if a copy is still missing: mirrorctl repair %s --accept"
               .formatted(array);
       case DIFFERING ->
           "to repair the differences where checksums identify the correct copy: mirrorctl check %s --mend"

@@ -196,7 +196,7 @@ final class ScrubReportFormatter {
         .toList();
   }
 
-  /** Returns advice on a check's findings. The list is empty if none is based on checksums. */
+  /** Returns advice on a check's findings. */
   private static List<String> advice(String array, ScrubResult result) {
     List<String> advice = new ArrayList<>(replacementAdvice(array, result));
     if (result.mendedBytes() == 0 && result.provenBytes() > 0) {
@@ -205,13 +205,12 @@ final class ScrubReportFormatter {
     if (result.checksumErrorBytes() > 0) {
       advice.add(DataDamageReportFormatter.advice(array, DamageReport.Kind.DAMAGED));
     }
-    if (!advice.isEmpty()
-        && result.mismatches().stream().anyMatch(range -> range.wrong().isEmpty())) {
+    if (result.mismatches().stream().anyMatch(range -> range.wrong().isEmpty())) {
       advice.add(
-          ("the other differences have no checksums; if you know which disk is correct,"
+          ("the %sdifferences have no checksums; if you know which disk is correct,"
                   + " select it with --from. Otherwise, this keeps the data on which a majority of"
                   + " the disks agree, and changes nothing else: mirrorctl repair %s")
-              .formatted(array));
+              .formatted(advice.isEmpty() ? "" : "other ", array));
     }
     return advice;
   }

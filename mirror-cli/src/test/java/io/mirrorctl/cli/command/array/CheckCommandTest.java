@@ -109,4 +109,14 @@ class CheckCommandTest {
     run(2, "check", "m", "--all");
     run(2, "check", "m", "--list", "--mend");
   }
+
+  @Test
+  void aCheckWithoutChecksumsNamesTheRemedyForDifferences() throws IOException {
+    run(0, "grow", "m", "--checksums", "off");
+    corrupt(b, 8);
+
+    assertThat(run(1, "check", "m").out()).contains("--from", "mirrorctl repair m");
+    run(0, "repair", "m", "--from", a);
+    run(0, "check", "m");
+  }
 }

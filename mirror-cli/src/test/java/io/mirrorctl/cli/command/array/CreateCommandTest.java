@@ -222,7 +222,7 @@ class CreateCommandTest {
     assertThat(run.code()).isEqualTo(4);
     assertThat(run.err())
         .startsWith("mirrorctl: " + first + " holds a member of md array ")
-        .containsSubsequence("use an empty disk", "--force overwrites it", "contents are lost")
+        .containsSubsequence("use an empty disk", "contents are lost", "--force overwrites it")
         .hasLineCount(1);
     assertThat(MemberImages.read(first, 0, 65536)).isEqualTo(before);
     assertThat(MemberImages.read(second, 0, 65536)).isEqualTo(new byte[65536]);

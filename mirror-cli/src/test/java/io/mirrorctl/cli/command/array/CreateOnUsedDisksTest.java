@@ -143,4 +143,47 @@ class CreateOnUsedDisksTest {
 
     assertThat(create(0, "--force --checksums").out()).contains("Checksums : on");
   }
+
+  @Test
+  void theDataStaysInPlaceOnDisksThatHaveBeenEnlarged() throws IOException {
+    byte[] data = fillArray("");
+    for (Path disk : List.of(first, second)) {
+      MemberImages.write(disk, (8L << 30) - 1, new byte[1]);
+    }
+
+    create(0, "--force --assume-clean");
+
+    try (var mirror = LocalMirror.assemble(first, second)) {
+      ByteBuffer start = ByteBuffer.allocate(data.length);
+      mirror.read(0, start);
+      assertThat(start.array()).isEqualTo(data);
+      assertThat(mirror.array().checksums().isEnabled()).isTrue();
+    }
+  }
+
+  @Test
+  void anArrayWhoseMetadataIsGoneKeepsItsEnd() throws IOException {
+    byte[] data = fillArray("--no-checksums");
+    for (Path disk : List.of(first, second)) {
+      MemberImages.write(disk, 0, new byte[1 << 20]);
+    }
+
+    assertThat(create(0, "--force --assume-clean").err()).contains("gets no checksums");
+
+    try (var mirror = LocalMirror.assemble(first, second)) {
+      assertThat(contents(mirror)).isEqualTo(data);
+    }
+  }
+
+  @Test
+  void anAttemptWithAWrongSizeDoesNotEndangerTheNextOne() throws IOException {
+    byte[] data = fillArray("--no-checksums");
+    create(0, "--force --size=1M");
+
+    create(0, "--force");
+
+    try (var mirror = LocalMirror.assemble(first, second)) {
+      assertThat(contents(mirror)).isEqualTo(data);
+    }
+  }
 }

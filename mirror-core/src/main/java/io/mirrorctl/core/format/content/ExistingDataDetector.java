@@ -3,9 +3,7 @@ package io.mirrorctl.core.format.content;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.AlignedReader;
-import io.mirrorctl.core.format.BitmapHeader;
 import io.mirrorctl.core.format.BitmapHeaderCodec;
-import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.BlankDiskScanner;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.format.MemberLayout;
@@ -64,30 +62,6 @@ public final class ExistingDataDetector {
    */
   public static boolean wasMember(BlockDevice device) throws IOException {
     return wasMember(new AlignedReader(device));
-  }
-
-  /**
-   * Returns the sector at which the data of the disk's present or former array ends, or 0 if the
-   * disk shows no sign of an array whose data a new array could take over. If the array's size is
-   * unknown, the result is the end of the disk.
-   *
-   * @param dataOffset the first data sector, in case no superblock records it
-   */
-  public static long arrayDataEnd(BlockDevice device, long dataOffset) throws IOException {
-    SuperblockReadResult read = MemberMetadata.readSuperblock(device);
-    Optional<Superblock> superblock = read.examinable();
-    if (superblock.isPresent() && superblock.get().superOffset() == Superblock.SUPER_OFFSET) {
-      return superblock.get().dataOffset() + superblock.get().size();
-    }
-    var reader = new AlignedReader(device);
-    if (!(read instanceof SuperblockReadResult.Corrupt) && !wasMember(reader)) {
-      return 0;
-    }
-    long bitmap = (Superblock.SUPER_OFFSET + MemberLayout.BITMAP_OFFSET) * SectorRange.SECTOR_BYTES;
-    return BitmapHeaderCodec.decode(reader.read(bitmap, SectorRange.SECTOR_BYTES))
-            instanceof BitmapHeaderReadResult.Valid(BitmapHeader header)
-        ? dataOffset + header.syncSize()
-        : reader.deviceSectors();
   }
 
   /**

@@ -194,11 +194,11 @@ public final class NewMemberDiskInitializer {
   }
 
   /** Rejects a disk that is too small or whose sectors are too large. */
-  public void checkCapacity(BlockDevice device) throws ArrayException {
+  public void checkCapacity(BlockDevice device) throws IOException {
     long _ = checkCapacity(device, members.current().superblock().dataOffset());
   }
 
-  private long checkCapacity(BlockDevice device, long dataOffset) throws ArrayException {
+  private long checkCapacity(BlockDevice device, long dataOffset) throws IOException {
     int sector = device.blockSizes().minimum();
     boolean alone = kind != BitmapKind.CLUSTERED;
     if (!alone) {
@@ -208,6 +208,10 @@ public final class NewMemberDiskInitializer {
     }
     long size = checksums.neededSectors();
     long room = device.sizeBytes() / SectorRange.SECTOR_BYTES - dataOffset;
+    if (room < size) {
+      // A faulty member stays open, and nothing has measured it since the array grew.
+      room = device.remeasure() / SectorRange.SECTOR_BYTES - dataOffset;
+    }
     if (room < size && room > size / 2) {
       throw ArrayException.failed(
           ("%s; use a larger disk. Alternatively, shrink the file system first, because"

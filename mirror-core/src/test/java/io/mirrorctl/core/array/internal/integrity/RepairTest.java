@@ -156,7 +156,8 @@ class RepairTest {
                       .toList()));
 
       assertThat(scrub(mirror, new Correction.Accept()).acceptedSectors()).isEqualTo(8);
-      assertThat(ArrayRig.read(mirror, last * BLOCK, BLOCK)).isEqualTo(stored(disks.get(0), last));
+      assertThat(ArrayRig.read(mirror, (long) last * BLOCK, BLOCK))
+          .isEqualTo(stored(disks.get(0), last));
     }
   }
 

@@ -179,4 +179,24 @@ class ArraySizeTest {
       assertThat(read(mirror, (size - 4096) * 512, 4096)).isEqualTo(bytes(9, 4096));
     }
   }
+
+  @Test
+  void aMemberThatHasGrownWhileItWasFaultyCanReturn() throws Exception {
+    List<GrowingDisk> growing = newDisks(2).stream().map(GrowingDisk::new).toList();
+    long size;
+    try (LocalMirror mirror = assemble(growing)) {
+      mirror.array().members().fail("disk1");
+      growing.forEach(GrowingDisk::grow);
+      size = mirror.array().members().largestSize();
+      mirror.array().members().growSize(size, false, false);
+      write(mirror, (size - 8) * 512, 9, 4096);
+
+      mirror.array().members().reAdd("disk1");
+      awaitInSync(mirror);
+      mirror.array().members().fail("disk0");
+    }
+    try (LocalMirror mirror = assemble(List.of(growing.getLast().reopen()))) {
+      assertThat(read(mirror, (size - 8) * 512, 4096)).isEqualTo(bytes(9, 4096));
+    }
+  }
 }
