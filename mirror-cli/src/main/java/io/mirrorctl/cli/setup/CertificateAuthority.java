@@ -1,6 +1,7 @@
 package io.mirrorctl.cli.setup;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
+import static java.util.stream.Collectors.joining;
 
 import com.google.common.hash.Hashing;
 import io.mirrorctl.cli.host.HostSystem;
@@ -21,6 +22,7 @@ import java.util.HexFormat;
 import java.util.List;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 
 /**
  * The private certificate authority (CA) of a cluster, implemented with the JDK's {@code keytool}.
@@ -28,7 +30,7 @@ import java.util.regex.Pattern;
  *
  * @param keyStore a PKCS#12 key store with the CA's key and certificate, in Base64
  */
-record CertificateAuthority(String keyStore) {
+public record CertificateAuthority(String keyStore) {
   /**
    * The fixed key store password, which the PKCS#12 format requires. File permissions provide the
    * actual protection.
@@ -51,11 +53,12 @@ record CertificateAuthority(String keyStore) {
   private static final String PUBLIC_KEY_HEADER = "a144034200";
   private static final int POINT_BYTES = 65;
 
-  CertificateAuthority {
+  public CertificateAuthority {
     var _ = Base64.getDecoder().decode(keyStore);
   }
 
-  static CertificateAuthority create() throws IOException {
+  /** Creates an authority with a new key. */
+  public static CertificateAuthority create() throws IOException {
     return new CertificateAuthority(
         generate(
             "",
@@ -70,7 +73,7 @@ record CertificateAuthority(String keyStore) {
   }
 
   /** Returns the CA's certificate in PEM format. */
-  String certificate() throws IOException {
+  public String certificate() throws IOException {
     return certificate(entry(keyStore, CA));
   }
 
@@ -87,17 +90,27 @@ record CertificateAuthority(String keyStore) {
    * host's earlier addresses, because clients verify it against the address in their URL.
    */
   String issue(ClusterHost host) throws IOException {
-    String store =
-        generate(
-            keyStore,
-            "-alias",
-            HOST,
-            "-signer",
-            CA,
-            "-dname",
-            "CN=" + host.name(),
-            "-ext",
-            "san=dns:%s,ip:%s".formatted(host.name(), String.join(",ip:", host.allAddresses())));
+    return issue(host.name(), List.of(host.name()), host.allAddresses());
+  }
+
+  /**
+   * Returns a new private key, followed by its certificate, in PEM format.
+   *
+   * @param name the common name. Like the other arguments, it must have been validated
+   * @param hostNames the DNS names by which clients reach the holder
+   * @param addresses the IP addresses by which clients reach the holder
+   */
+  public String issue(String name, List<String> hostNames, List<String> addresses)
+      throws IOException {
+    String names =
+        Stream.concat(hostNames.stream().map("dns:"::concat), addresses.stream().map("ip:"::concat))
+            .collect(joining(","));
+    List<String> options =
+        new ArrayList<>(List.of("-alias", HOST, "-signer", CA, "-dname", "CN=" + name));
+    if (!names.isEmpty()) {
+      Collections.addAll(options, "-ext", "san=" + names);
+    }
+    String store = generate(keyStore, options.toArray(String[]::new));
     KeyStore.PrivateKeyEntry entry = entry(store, HOST);
     return withPublicKey(
         pem("PRIVATE KEY", entry.getPrivateKey().getEncoded()) + certificate(entry));

@@ -1,5 +1,6 @@
 package io.mirrorctl.node.daemon;
 
+import com.google.common.collect.Sets;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdTls;
@@ -13,6 +14,7 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.function.Consumer;
 
 /**
@@ -38,6 +40,7 @@ import java.util.function.Consumer;
  * @param autoReAdd whether a disk that returns after a transient failure is re-added automatically
  * @param volumes the pools of this host, and the settings for volumes
  * @param writeCache see {@link #withWriteCache}
+ * @param insecure see {@link #withInsecure}
  */
 public record NodeConfig(
     String name,
@@ -55,17 +58,19 @@ public record NodeConfig(
     Map<String, Object> settings,
     boolean autoReAdd,
     VolumeConfig volumes,
-    boolean writeCache) {
+    boolean writeCache,
+    Set<Insecure> insecure) {
 
   public NodeConfig {
     settings = Collections.unmodifiableMap(new LinkedHashMap<>(settings));
     nbd = List.copyOf(nbd);
+    insecure = Sets.immutableEnumSet(insecure);
     arrays = List.copyOf(arrays);
     allowed = List.copyOf(allowed);
     volumes.checkPools(cluster.isPresent());
   }
 
-  /** Creates a configuration without {@linkplain #withWriteCache the write cache}. */
+  /** Creates a configuration that authenticates all clients and has no write cache. */
   public NodeConfig(
       String name,
       Optional<Path> socket,
@@ -98,7 +103,8 @@ public record NodeConfig(
         settings,
         autoReAdd,
         volumes,
-        false);
+        false,
+        Set.of());
   }
 
   /** Creates a configuration without pools. */
@@ -323,6 +329,14 @@ public record NodeConfig(
     return copyWith(draft -> draft.writeCache = enabled);
   }
 
+  /**
+   * Returns a copy that works without authentication for exactly the given protocols. Everyone who
+   * can reach their ports can then read and destroy the data.
+   */
+  public NodeConfig withInsecure(Insecure... protocols) {
+    return copyWith(draft -> draft.insecure = Set.copyOf(List.of(protocols)));
+  }
+
   private NodeConfig copyWith(Consumer<Draft> change) {
     var draft = new Draft();
     change.accept(draft);
@@ -342,7 +356,8 @@ public record NodeConfig(
         draft.settings,
         draft.autoReAdd,
         draft.volumes,
-        draft.writeCache);
+        draft.writeCache,
+        draft.insecure);
   }
 
   /**
@@ -362,5 +377,6 @@ public record NodeConfig(
     boolean autoReAdd = autoReAdd();
     VolumeConfig volumes = volumes();
     boolean writeCache = writeCache();
+    Set<Insecure> insecure = insecure();
   }
 }

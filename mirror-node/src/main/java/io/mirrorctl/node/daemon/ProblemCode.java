@@ -154,6 +154,12 @@ public enum ProblemCode {
       null,
       "The mount or a service has failed on a host. This is a warning once another host has taken over.",
       "Fix the cause on that host, and run `failover ARRAY --resume`."),
+  CLUSTER_UNPROTECTED(
+      Severity.CRITICAL,
+      Scope.CLUSTER,
+      null,
+      "A cluster that was set up without TLS still serves clients that have no certificate.",
+      "Repeat `upgrade` on the hosts that the problem names."),
   ARRAY_DEGRADED(
       Severity.WARNING,
       Scope.ARRAY,
@@ -322,6 +328,18 @@ public enum ProblemCode {
       null,
       "A TLS certificate has expired or expires within 30 days.",
       "Replace the file with a renewed certificate. New connections fail once it has expired."),
+  KEY_EXPOSED(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "A host has left the cluster with the cluster's key, or a replacement of that key is unfinished.",
+      "Run `setup --new-key` on each host until the key is replaced, or confirm with `setup --erased` that the host was erased."),
+  CLIENT_OUTDATED(
+      Severity.WARNING,
+      Scope.CLUSTER,
+      null,
+      "The files of an outside client do not trust the cluster's new key.",
+      "Issue new files for the client, and copy them to it."),
   ROLLBACK_DETACHED(
       Severity.WARNING,
       Scope.NODE,

@@ -19,8 +19,8 @@
  *   <li>{@code events} and {@code meter} record events and measurements
  * </ul>
  *
- * <p>API: {@link Health}, {@link Problem}, {@link Severity}, {@link NodeConfig}, {@link
- * ScanConfig}, {@link TargetConfig}, {@link VolumeConfig}, {@link PoolConfig}, {@link
+ * <p>API: {@link Health}, {@link Problem}, {@link Severity}, {@link NodeConfig}, {@link Insecure},
+ * {@link ScanConfig}, {@link TargetConfig}, {@link VolumeConfig}, {@link PoolConfig}, {@link
  * PoolOverview}, {@link VolumeChange.Create}, {@link VolumeChange.Created}, {@link
  * VolumeChange.Deleted}, {@link SnapshotDetail}, {@link SnapshotSchedule}, {@link
  * SnapshotChange.Scheduled}, {@link SnapshotChange.Deleted}, {@link VolumeCopy.Target}, {@link

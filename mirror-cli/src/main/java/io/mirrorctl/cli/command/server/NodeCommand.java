@@ -197,6 +197,8 @@ public final class NodeCommand extends DiskSubcommand {
 
   @Mixin private ClusterOptions cluster;
 
+  @Mixin private InsecureOption insecure;
+
   @Option(
       names = "--check",
       description = "Validate the options and the configuration file without starting the node.")
@@ -297,7 +299,8 @@ public final class NodeCommand extends DiskSubcommand {
               replaceAfter
                   .map(NodeCommand::replaceAfter)
                   .orElse(VolumeConfig.DEFAULT.replaceAfter())),
-          writeCache.map(text -> isOn("--write-cache", text)).orElse(false));
+          writeCache.map(text -> isOn("--write-cache", text)).orElse(false),
+          insecure.protocols());
     } catch (IllegalArgumentException e) {
       throw usage("%s", e.getMessage());
     }
