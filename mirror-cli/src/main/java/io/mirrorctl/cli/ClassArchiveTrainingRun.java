@@ -56,7 +56,6 @@ final class ClassArchiveTrainingRun {
         "--name=n",
         "--socket=" + socket,
         "--nbd=unix:" + path("node.nbd"),
-        "--nbd=127.0.0.1:0",
         "--http=127.0.0.1:0",
         "--cluster=rehearsal",
         "--zookeeper=" + zookeeper.connectString(),

@@ -598,6 +598,9 @@ public final class MirrorNode implements Closeable {
    *
    * @param address {@code host:port}, where port 0 selects a free port, or {@code unix:PATH}
    * @return the address to which clients connect
+   * @throws IOException if the address is a TCP address, and the node has neither {@linkplain
+   *     NodeConfig#withTls client certificates} nor the {@linkplain NodeConfig#withInsecure
+   *     opt-out}
    */
   public Endpoint serveNbd(String address) throws IOException {
     return node.export(Endpoint.parse(address)).getFirst();

@@ -45,6 +45,17 @@ public record NbdTls(
     }
   }
 
+  /**
+   * Returns the settings that a TCP port needs: clients must use TLS, and present a certificate.
+   *
+   * @param identity a PEM file with the server's private key and certificate, such as one from
+   *     {@code mirrorctl certificates}
+   * @param authority a PEM file with the authorities that may sign the clients' certificates
+   */
+  public static NbdTls mutual(Path identity, Path authority) {
+    return of(Mode.REQUIRE, identity, identity).withClientAuthority(authority);
+  }
+
   /** Returns settings that use the certificate and private key in the given files. */
   public static NbdTls of(Mode mode, Path certificates, Path key) {
     return new NbdTls(mode, Optional.of(certificates), Optional.of(key), Optional.empty());

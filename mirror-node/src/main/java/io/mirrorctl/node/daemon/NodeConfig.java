@@ -266,9 +266,23 @@ public record NodeConfig(
     return copyWith(draft -> draft.socket = Optional.of(path));
   }
 
-  /** Returns a copy that exports the arrays over NBD at the given addresses. */
+  /**
+   * Returns a copy that exports the arrays over NBD at the given addresses. With a TCP address, the
+   * node starts only if {@link #withTls} requires client certificates, or {@link #withInsecure}
+   * names NBD.
+   */
   public NodeConfig withNbd(Endpoint... addresses) {
     return copyWith(draft -> draft.nbd = List.of(addresses));
+  }
+
+  /** Returns a copy with the TLS settings of the NBD server; see {@link NbdTls#mutual}. */
+  public NodeConfig withTls(NbdTls value) {
+    return copyWith(draft -> draft.tls = value);
+  }
+
+  /** Returns a copy with the certificates for disks and pools at {@code nbds://} URLs. */
+  public NodeConfig withDiskTls(NbdClientTls value) {
+    return copyWith(draft -> draft.diskTls = value);
   }
 
   /** Returns a copy with the arrays that the node assembles before it starts serving. */
@@ -344,8 +358,8 @@ public record NodeConfig(
         name,
         draft.socket,
         draft.nbd,
-        tls,
-        diskTls,
+        draft.tls,
+        draft.diskTls,
         draft.cluster,
         draft.arrays,
         draft.scan,
@@ -367,6 +381,8 @@ public record NodeConfig(
   private final class Draft {
     Optional<Path> socket = socket();
     List<Endpoint> nbd = nbd();
+    NbdTls tls = tls();
+    NbdClientTls diskTls = diskTls();
     Optional<ClusterConfig> cluster = cluster();
     List<NodeRequest.Assemble> arrays = arrays();
     ScanConfig scan = scan();

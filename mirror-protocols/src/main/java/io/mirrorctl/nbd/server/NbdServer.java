@@ -31,6 +31,9 @@ import java.util.concurrent.RejectedExecutionException;
  * and TLS, and every command of the protocol except RESIZE. The requests of a connection run
  * concurrently, and each is answered when it completes.
  *
+ * <p>It listens on TCP only if it requires client certificates, unless {@link
+ * NbdServerConfig#insecure} is set. The file permissions of a Unix socket decide who may use it.
+ *
  * <p>Threading: thread-safe. Every connection has at least one thread of {@link Env#io}.
  *
  * <p>Failure: the behavior or failure of one client does not affect other clients. A client that
@@ -74,8 +77,8 @@ public final class NbdServer implements Closeable {
   /**
    * Starts a server.
    *
-   * @throws IOException if the server cannot listen on an address or cannot use the TLS files, in
-   *     which case nothing was started
+   * @throws IOException if the server cannot or {@linkplain NbdServerConfig#refusedAddress must
+   *     not} listen on an address, or cannot use the TLS files, in which case nothing was started
    */
   public static NbdServer start(NbdServerConfig config, NbdExports exports, Env env)
       throws IOException {
@@ -155,6 +158,14 @@ public final class NbdServer implements Closeable {
       Env env,
       int sharedReaderThreshold)
       throws IOException {
+    Optional<Endpoint> refused = config.refusedAddress();
+    if (refused.isPresent()) {
+      throw new IOException(
+          ("NBD at %s would let clients without a certificate read and overwrite the data; listen"
+                  + " at unix:PATH, require client certificates with NodeConfig.withTls, or accept"
+                  + " the risk with NodeConfig.withInsecure(Insecure.NBD)")
+              .formatted(refused.get()));
+    }
     ServerTls tls = new ServerTls(config.tls());
     List<ListeningSocket> listeners = ListeningSocket.openAll(config.addresses(), config.allowed());
     Optional<ListeningSocket> local =

@@ -9,6 +9,7 @@ import io.mirrorctl.net.AddressRange;
 import io.mirrorctl.net.Endpoint;
 import java.time.Duration;
 import java.util.List;
+import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
@@ -34,6 +35,7 @@ import java.util.function.Consumer;
  * @param stallTimeout how long a client may pause in the middle of a request, or leave a reply
  *     unread
  * @param drainTimeout the time allowed for requests in flight when the server closes
+ * @param insecure whether the server may listen on TCP without requiring client certificates
  */
 public record NbdServerConfig(
     List<Endpoint> addresses,
@@ -46,7 +48,8 @@ public record NbdServerConfig(
     int maxRequestBytes,
     Duration handshakeTimeout,
     Duration stallTimeout,
-    Duration drainTimeout) {
+    Duration drainTimeout,
+    boolean insecure) {
 
   public NbdServerConfig {
     addresses = List.copyOf(addresses);
@@ -80,7 +83,10 @@ public record NbdServerConfig(
    */
   private static final long DEFAULT_IN_FLIGHT_BYTES = 32L << 20;
 
-  /** Returns the default configuration, without TLS, for the given addresses. */
+  /**
+   * Returns the default configuration for the given addresses. It has no TLS, so a TCP address also
+   * needs {@link #withTls} or {@link #withInsecure}.
+   */
   public static NbdServerConfig on(Endpoint... addresses) {
     return new NbdServerConfig(
         List.of(addresses),
@@ -93,7 +99,24 @@ public record NbdServerConfig(
         NbdProtocolConstants.DEFAULT_MAX_PAYLOAD,
         Duration.ofSeconds(10),
         Duration.ofSeconds(60),
-        Duration.ofSeconds(30));
+        Duration.ofSeconds(30),
+        false);
+  }
+
+  /**
+   * Returns the first TCP address if the server must refuse to listen there, because it would admit
+   * clients without a certificate. Loopback is no exception, since every local user can reach it.
+   */
+  public Optional<Endpoint> refusedAddress() {
+    boolean authenticates = tls.mode() == NbdTls.Mode.REQUIRE && tls.clientAuthority().isPresent();
+    return authenticates || insecure
+        ? Optional.empty()
+        : addresses.stream().filter(Endpoint.Tcp.class::isInstance).findFirst();
+  }
+
+  /** Returns a copy that may or may not admit TCP clients without a certificate. */
+  public NbdServerConfig withInsecure(boolean value) {
+    return copyWith(draft -> draft.insecure = value);
   }
 
   public NbdServerConfig withTls(NbdTls value) {
@@ -142,7 +165,8 @@ public record NbdServerConfig(
         maxRequestBytes,
         draft.handshakeTimeout,
         draft.stallTimeout,
-        draft.drainTimeout);
+        draft.drainTimeout,
+        draft.insecure);
   }
 
   /**
@@ -158,5 +182,6 @@ public record NbdServerConfig(
     Duration handshakeTimeout = handshakeTimeout();
     Duration stallTimeout = stallTimeout();
     Duration drainTimeout = drainTimeout();
+    boolean insecure = insecure();
   }
 }

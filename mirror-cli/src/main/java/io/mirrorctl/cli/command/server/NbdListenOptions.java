@@ -1,12 +1,11 @@
 package io.mirrorctl.cli.command.server;
 
-import static java.util.stream.Collectors.joining;
-
-import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.nbd.NbdTls;
+import io.mirrorctl.nbd.server.NbdServerConfig;
 import io.mirrorctl.net.AddressRange;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.InheritedSocket;
+import io.mirrorctl.node.daemon.Insecure;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.net.UnknownHostException;
@@ -14,6 +13,7 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.Set;
 import picocli.CommandLine.Option;
 
 /** The options that control which NBD clients a server accepts and how it uses TLS. */
@@ -33,7 +33,7 @@ final class NbdListenOptions {
       paramLabel = "off|allow|require",
       description =
           "Whether NBD clients may or must use TLS. Default: require if there is a"
-              + " certificate, otherwise off.")
+              + " certificate, otherwise off. With a TCP address, off and allow need --insecure nbd.")
   private Optional<NbdTls.Mode> tls;
 
   @Option(
@@ -53,12 +53,12 @@ final class NbdListenOptions {
   @Option(
       names = "--tls-ca",
       paramLabel = "FILE",
-      description = "PEM file with the CA certificates that verify clients.")
+      description =
+          "Serve only NBD clients with a certificate from one of the authorities in this PEM file."
+              + " A TCP address requires this option; mirrorctl certificates creates the files.")
   private Optional<Path> tlsAuthority;
 
-  @Option(
-      names = "--tls-client-certs",
-      description = "Serve only clients with a certificate issued by --tls-ca.")
+  @Option(names = "--tls-client-certs", description = "Has no effect, because --tls-ca implies it.")
   private boolean tlsClientCertificates;
 
   /**
@@ -67,13 +67,13 @@ final class NbdListenOptions {
    * @throws IllegalArgumentException if the options are invalid
    */
   NbdTls tls() {
-    NbdTls.Mode mode =
-        tls.orElse(tlsCertificates.isPresent() ? NbdTls.Mode.REQUIRE : NbdTls.Mode.OFF);
-    if (tlsClientCertificates != tlsAuthority.isPresent()) {
-      throw new IllegalArgumentException("--tls-client-certs and --tls-ca must be used together");
+    boolean hasFiles =
+        tlsCertificates.isPresent() || tlsKey.isPresent() || tlsAuthority.isPresent();
+    NbdTls.Mode mode = tls.orElse(hasFiles ? NbdTls.Mode.REQUIRE : NbdTls.Mode.OFF);
+    if (tlsClientCertificates && tlsAuthority.isEmpty()) {
+      throw new IllegalArgumentException("--tls-client-certs needs --tls-ca");
     }
-    if (mode == NbdTls.Mode.OFF
-        && (tlsCertificates.isPresent() || tlsKey.isPresent() || tlsClientCertificates)) {
+    if (mode == NbdTls.Mode.OFF && hasFiles) {
       throw new IllegalArgumentException(
           "--tls off cannot be combined with a certificate, its key or client certificates");
     }
@@ -120,55 +120,34 @@ final class NbdListenOptions {
     }
   }
 
-  /** Prints a warning for each listen address that lets other hosts read and write without TLS. */
-  static void warnIfExposed(
-      List<Endpoint> addresses, NbdTls tls, List<AddressRange> allowed, Console console) {
-    boolean onlyThisHost =
-        !allowed.isEmpty() && allowed.stream().allMatch(r -> r.first().isLoopbackAddress());
-    if (tls.mode() == NbdTls.Mode.REQUIRE || onlyThisHost) {
-      return;
+  /**
+   * Returns the configuration of a server that listens at the given addresses.
+   *
+   * @throws IllegalArgumentException if the options are invalid, or if the server would refuse to
+   *     listen because it does not authenticate its clients
+   */
+  NbdServerConfig server(List<Endpoint> addresses, Set<Insecure> insecure) {
+    NbdServerConfig config =
+        NbdServerConfig.on(addresses.toArray(Endpoint[]::new))
+            .withTls(tls())
+            .withAllowed(allowed())
+            .withInsecure(insecure.contains(Insecure.NBD));
+    Optional<Endpoint> refused = config.refusedAddress();
+    if (refused.isPresent()) {
+      throw new IllegalArgumentException(
+          ("--nbd %s would let clients without a certificate read and overwrite the data; %s, listen"
+                  + " at unix:PATH instead, or accept the risk with --insecure nbd")
+              .formatted(refused.get(), certificateAdvice(config.tls().mode())));
     }
-    String clients =
-        allowed.isEmpty()
-            ? "anyone on those hosts"
-            : "anyone at " + allowed.stream().map(AddressRange::toString).collect(joining(", "));
-    addresses.stream()
-        .filter(NbdListenOptions::isRemotelyReachable)
-        .forEach(address ->
-            console.note(
-                "NBD at %s can be reached from other hosts%s, and %s can read and write without TLS; %s",
-                address,
-                address instanceof Endpoint.Tcp tcp && tcp.host().isEmpty()
-                    ? " through every interface of this host"
-                    : "",
-                clients,
-                allowed.isEmpty()
-                    ? "limit that with --allow, --tls-cert or another address"
-                    : "if that network is not trusted, use TLS (see --tls-cert)"));
+    return config;
   }
 
-  /** Prints a warning for each iSCSI portal that accepts login attempts from any other host. */
-  static void warnIfPortalsExposed(
-      List<Endpoint.Tcp> portals, List<AddressRange> allowed, Console console) {
-    if (!allowed.isEmpty()) {
-      return;
-    }
-    portals.stream()
-        .filter(NbdListenOptions::isRemotelyReachable)
-        .forEach(portal ->
-            console.note(
-                "iSCSI at %s can be reached from other hosts%s, and any of them can"
-                    + " claim the name of an allowed initiator; limit that with --iscsi-allow, or"
-                    + " require a secret with mirrorctl target allow IQN INITIATOR"
-                    + " --chap-user U --chap-secret-file FILE",
-                portal, portal.host().isEmpty() ? " through every interface of this host" : ""));
-  }
-
-  /** Returns whether another host can connect to the address. */
-  private static boolean isRemotelyReachable(Endpoint address) {
-    return switch (address) {
-      case Endpoint.Unix _ -> false;
-      case Endpoint.Tcp tcp -> tcp.host().isEmpty() || isRemotelyReachable(tcp.host());
+  private static String certificateAdvice(NbdTls.Mode mode) {
+    return switch (mode) {
+      case OFF ->
+          "specify --tls-cert, --tls-key and --tls-ca (mirrorctl certificates creates the files)";
+      case ALLOW -> "replace --tls allow with --tls-ca and the clients' authority";
+      case REQUIRE -> "specify the clients' authority with --tls-ca";
     };
   }
 

@@ -82,8 +82,7 @@ public final class NodeCommand extends DiskSubcommand {
       description =
           "Export the arrays over NBD at host:port or unix:PATH. Port 0 selects a free port."
               + " May be repeated. :port without a host listens on every interface; see --allow."
-              + " Every local user can read and write through 127.0.0.1, whereas a Unix socket"
-              + " requires write permission.")
+              + " A TCP address needs --tls-cert, --tls-key and --tls-ca, even on 127.0.0.1. A Unix socket needs only write permission.")
   private List<String> nbd = new ArrayList<>();
 
   @Option(
@@ -222,11 +221,8 @@ public final class NodeCommand extends DiskSubcommand {
               .build());
       return ExitCode.DONE;
     }
-    NbdListenOptions.warnIfExposed(config.nbd(), config.tls(), config.allowed(), console);
-    NbdListenOptions.warnIfPortalsExposed(
-        config.targets().portals(), config.allowedInitiators(), console);
     HttpOption.warnIfExposed(config.http(), console);
-    cluster.warnIfExposed(console);
+
     var lifecycle = new NodeLifecycle(console);
     ServerLifecycle.onShutdown(lifecycle::onShutdown);
     config.volumes().pools().stream()
@@ -271,12 +267,16 @@ public final class NodeCommand extends DiskSubcommand {
     }
     try {
       List<NodeRequest.Assemble> arrays = assemble.stream().map(this::toAssemble).toList();
+      List<Endpoint> addresses = NbdListenOptions.addresses(nbd);
+      if (!addresses.isEmpty()) {
+        var _ = listenOptions.server(addresses, insecure.protocols());
+      }
       return new NodeConfig(
           nodeName,
           socket
               .map(path -> path.toAbsolutePath().normalize())
               .or(() -> Optional.of(ControlSocketFile.defaultPath())),
-          NbdListenOptions.addresses(nbd),
+          addresses,
           listenOptions.tls(),
           diskTls().withHostPolicy(),
           cluster.config(nodeName),

@@ -63,8 +63,8 @@ public final class ServeDiskCommand extends Subcommand {
       description =
           "Listen at host:port or unix:PATH. Required unless socket activation is used. Port"
               + " 0 selects a free port. May be repeated. :port without a host listens on every"
-              + " interface; see --allow. Every local user can read and write through 127.0.0.1,"
-              + " whereas a Unix socket requires write permission.")
+              + " interface; see --allow."
+              + " A TCP address needs --tls-cert, --tls-key and --tls-ca, even on 127.0.0.1. A Unix socket needs only write permission.")
   private List<String> nbd = new ArrayList<>();
 
   @Option(
@@ -118,6 +118,8 @@ public final class ServeDiskCommand extends Subcommand {
 
   @Mixin private NbdListenOptions listenOptions;
 
+  @Mixin private InsecureOption insecure;
+
   @Option(
       names = "--check",
       description = "Validate the options and find the disk, without starting the server.")
@@ -143,8 +145,7 @@ public final class ServeDiskCommand extends Subcommand {
     }
     DiskServer.Config config = config(configured, tracker.disk());
     Duration rebuildTimeout = rebuildTimeout();
-    NbdListenOptions.warnIfExposed(
-        config.nbd().addresses(), config.nbd().tls(), config.nbd().allowed(), console);
+
     HttpOption.warnIfExposed(config.http(), console);
     DiskServer server = DiskServer.start(config, tracker::superblockSeen, Env.system());
     ServerLifecycle.onShutdown(() ->
@@ -167,8 +168,7 @@ public final class ServeDiskCommand extends Subcommand {
       return checkOptions(console);
     }
     Duration rebuildTimeout = rebuildTimeout();
-    NbdListenOptions.warnIfExposed(
-        config.nbd().addresses(), config.nbd().tls(), config.nbd().allowed(), console);
+
     HttpOption.warnIfExposed(config.http(), console);
     PoolServer server = PoolServer.start(config, Env.system());
     PoolRemounter.watch(config.uuid(), config.directory(), Env.system());
@@ -230,9 +230,7 @@ public final class ServeDiskCommand extends Subcommand {
     if (addresses.isEmpty()) {
       throw usage("Missing required option: '--nbd=ADDR'");
     }
-    return NbdServerConfig.on(addresses.toArray(Endpoint[]::new))
-        .withTls(listenOptions.tls())
-        .withAllowed(listenOptions.allowed());
+    return listenOptions.server(addresses, insecure.protocols());
   }
 
   private Duration rebuildTimeout() {
