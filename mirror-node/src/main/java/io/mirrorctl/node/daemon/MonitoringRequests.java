@@ -100,4 +100,11 @@ interface MonitoringRequests {
   /** Reports the builds that the services run. Nodes of earlier releases reject this request. */
   @JsonTypeName("versions")
   record Versions() implements Query<ClusterVersions> {}
+
+  /**
+   * Lists the protocols that the node offers without authentication. Nodes of earlier releases
+   * reject this request.
+   */
+  @JsonTypeName("insecure-protocols")
+  record InsecureProtocols() implements Query<List<String>> {}
 }

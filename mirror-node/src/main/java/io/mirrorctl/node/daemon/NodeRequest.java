@@ -98,6 +98,7 @@ public sealed interface NodeRequest<A>
           MonitoringRequests.Alerts,
           MonitoringRequests.Risks,
           MonitoringRequests.DiskIo,
+          MonitoringRequests.InsecureProtocols,
           MonitoringRequests.MountedFileSystems,
           MonitoringRequests.Versions {}
 

@@ -15,6 +15,7 @@ import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.DiskIoMethodStatus;
 import io.mirrorctl.node.daemon.Health;
+import io.mirrorctl.node.daemon.Insecure;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.NodeRequest.Outcome;
@@ -78,6 +79,7 @@ public final class NodeRequestDispatcher {
   private final MonitorEventStreamer eventStreamer;
   private final IncidentRecords incidents;
   private final RunningConfig config;
+  private final List<String> insecure;
   private final RememberedArrays remembered;
   private final RememberedSyncLimits syncLimits;
   private final VolumeCommands volumeCommands;
@@ -111,6 +113,7 @@ public final class NodeRequestDispatcher {
       EventFeed events,
       Env env) {
     this.slots = slots;
+    this.insecure = config.insecure().stream().map(Insecure::toString).sorted().toList();
     this.arrays = arrays;
     this.scan = scan;
     this.iscsi = iscsi;
@@ -237,6 +240,7 @@ public final class NodeRequestDispatcher {
       case NodeRequest.Alerts r -> health.alertView(() -> incidents.exchange(r));
       case NodeRequest.Risks _ -> AtRiskMemberMonitor.notices(arrays.all());
       case NodeRequest.DiskIo _ -> DiskIoMethodStatus.ofProcess();
+      case NodeRequest.InsecureProtocols _ -> insecure;
       case NodeRequest.MountedFileSystems _ -> health.fileSystems();
       case NodeRequest.Versions _ -> health.versions();
       case NodeRequest.Config _ -> config.toMap();

@@ -10,6 +10,7 @@ import io.mirrorctl.nbd.server.NbdServerConfig;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.Insecure;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.arrays.ProtocolFrontEnd;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
@@ -100,7 +101,10 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
   public List<Endpoint> listen(Endpoint... addresses) throws IOException {
     NbdServer server =
         NbdServer.start(
-            NbdServerConfig.on(addresses).withTls(config.tls()).withAllowed(config.allowed()),
+            NbdServerConfig.on(addresses)
+                .withTls(config.tls())
+                .withAllowed(config.allowed())
+                .withInsecure(config.insecure().contains(Insecure.NBD)),
             exports,
             env);
     servers.add(server);
