@@ -11,7 +11,6 @@ import io.mirrorctl.core.block.LockFile;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.HostName;
-import io.mirrorctl.nbd.NbdTls;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.control.CommandWork;
@@ -40,7 +39,7 @@ import picocli.CommandLine.Option;
     footer = {
       "",
       "Example: mirrorctl setup --pool /dev/sdb --pool /dev/sdc",
-      "         mirrorctl setup --cluster lab --hosts h1,h2,h3 --tls --pool /dev/sdb",
+      "         mirrorctl setup --cluster lab --hosts h1,h2,h3 --pool /dev/sdb",
       "         mirrorctl setup --join lab.cluster --pool /dev/sdb"
     })
 public final class SetupCommand extends Subcommand {
@@ -228,7 +227,7 @@ public final class SetupCommand extends Subcommand {
           "a manually configured node is running on this host; keep using it without setup, or stop it first");
     }
     var rollout = new TlsRollout(host, services, note -> console.note("%s", note));
-    if (options.tls) {
+    if (options.tls && settings.cluster().isPresent()) {
       settings = rollout.begin(settings, state);
     }
     boolean majority = hasMajority(settings);
@@ -243,13 +242,13 @@ public final class SetupCommand extends Subcommand {
       // Once a host requires TLS, only --tls asks for the progress of the others.
       if (settings
           .cluster()
-          .filter(own -> own.tlsAddedLater() && (options.tls || !own.tls()))
+          .filter(own -> !own.tls() || (own.tlsAddedLater() && options.tls))
           .isPresent()) {
         boolean wasMember = previous.flatMap(HostSetupSettings::cluster).isPresent();
         tlsAdvice = rollout.advice(settings, options.tls && wasMember);
       }
     }
-    warnIfUnprotected(settings, console);
+
     settings.cluster().ifPresent(cluster -> noteRenumberedNames(cluster, console));
     return summary(settings, previous, majority);
   }
@@ -302,14 +301,6 @@ public final class SetupCommand extends Subcommand {
                     "%1$s does not respond at %2$s, and its name resolves to %3$s; if it has moved, list it as %1$s=%3$s",
                     other.name(), other.address(), found));
       }
-    }
-  }
-
-  private static void warnIfUnprotected(HostSetupSettings settings, Console console) {
-    if (settings.cluster().filter(cluster -> cluster.tlsMode() == NbdTls.Mode.OFF).isPresent()) {
-      console.note(
-          "without TLS, the local users, containers and guests of the cluster's hosts have full"
-              + " access to its disks and arrays; to turn TLS on, run mirrorctl setup --tls on each host");
     }
   }
 

@@ -96,10 +96,9 @@ final class SetupOptions {
   @Option(
       names = "--tls",
       description =
-          "Encrypt NBD connections and require certificates for them. Without it, local users,"
-              + " containers and guests on the hosts have full access to the arrays. To turn TLS"
-              + " on in a running cluster, run setup --tls on each host, one at a time, and then"
-              + " once more on each. The cluster's own ZooKeeper always uses TLS.")
+          "Has no effect on a new cluster, which always uses TLS. In a cluster that an earlier"
+              + " release has created without TLS, take this host through its next pass towards"
+              + " TLS, as upgrade does on hosts with systemd.")
   boolean tls;
 
   @Option(

@@ -8,6 +8,7 @@ import com.google.common.collect.Sets;
 import com.google.common.net.InetAddresses;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.format.content.ExistingDataDetector;
+import io.mirrorctl.nbd.NbdTls;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
@@ -54,10 +55,7 @@ record SetupPlanner(
           options.disks.isEmpty() && options.removedDisks.isEmpty(),
           "only a cluster exports disks; add --cluster or --join, or on a single host, use --pool or pass the disks to the create command");
       checkArgument(
-          options.hosts.isEmpty()
-              && !options.tls
-              && !options.witness
-              && options.zookeeper.isEmpty(),
+          options.hosts.isEmpty() && !options.witness && options.zookeeper.isEmpty(),
           "this host is not in a cluster; add --cluster NAME or --join FILE");
       return previous.orElse(
           new HostSetupSettings(
@@ -113,7 +111,9 @@ record SetupPlanner(
     }
     ClusterDefinition given = ClusterDefinition.read(options.join.get());
     if (own.isEmpty()) {
-      return Optional.of(given);
+      // The hosts of a cluster from before TLS was the default cannot reach a host that requires
+      // it.
+      return Optional.of(given.tlsMode() == NbdTls.Mode.OFF ? given.withNextTlsMode() : given);
     }
     checkSameCluster(own.get().authority().equals(given.authority()), own.get());
     checkArgument(
@@ -126,7 +126,7 @@ record SetupPlanner(
         given.revision() > own.get().revision()
             || (given.revision() == own.get().revision()
                 && given.moves().size() > own.get().moves().size());
-    // Only --tls takes a running host through a pass, because that needs its checks.
+    // Only a TlsRollout takes a running host through a pass, because that needs its checks.
     return newer ? Optional.of(given.withTlsOf(own.get())) : own;
   }
 
@@ -140,15 +140,12 @@ record SetupPlanner(
   private ClusterDefinition create() throws IOException {
     checkArgument(
         !options.hosts.isEmpty(), "--cluster requires --hosts, for example --hosts h1,h2,h3");
-    checkArgument(
-        !options.tls || options.zookeeper.isEmpty(),
-        "--tls cannot encrypt connections to an existing ZooKeeper ensemble, which has its own certificates; omit one of the two options");
     List<ClusterHost> hosts = parseHosts(List.of());
     var cluster =
         new ClusterDefinition(
                 options.cluster.orElseThrow(),
                 0,
-                options.tls,
+                true,
                 List.of(),
                 options.zookeeper,
                 CertificateAuthority.create())

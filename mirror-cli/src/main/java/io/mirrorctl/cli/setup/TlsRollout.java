@@ -7,15 +7,11 @@ import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.PlainClientQuery.Support;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.answer.CommandException;
-import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.daemon.HostShutdownReadiness;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
-import java.util.Set;
-import java.util.TreeSet;
 import java.util.function.Consumer;
 
 /**
@@ -33,17 +29,10 @@ import java.util.function.Consumer;
  * without this host, and end when redundancy has returned.
  */
 final class TlsRollout {
-  /** How long a check waits for the effects of a pass that has just ended on another host. */
-  private static final int SETTLE_SECONDS = 15;
-
-  private static final int RESYNC_SECONDS = 600;
-
   private final HostSystem host;
   private final RunningServices services;
   private final Consumer<String> notes;
-
-  /** The arrays whose redundancy this pass must restore. */
-  private final Set<String> redundant = new TreeSet<>();
+  private final HostRestart restart;
 
   private boolean inPass;
 
@@ -54,6 +43,7 @@ final class TlsRollout {
     this.host = host;
     this.services = services;
     this.notes = notes;
+    this.restart = new HostRestart(host, services, notes);
   }
 
   /**
@@ -66,9 +56,7 @@ final class TlsRollout {
     ClusterDefinition cluster = settings.cluster().orElseThrow();
     if (previous.flatMap(state -> state.settings().cluster()).isEmpty()) {
       // A joining host serves nothing yet, and cannot reach the others until they list it.
-      return cluster.tlsMode() == NbdTls.Mode.OFF
-          ? settings.with(cluster.withNextTlsMode())
-          : settings;
+      return settings;
     }
     boolean interrupted =
         cluster.tlsAddedLater()
@@ -80,12 +68,12 @@ final class TlsRollout {
     HostSetupSettings next = interrupted ? settings : settings.with(cluster.withNextTlsMode());
     if (!settings.witness()) {
       if (cluster.tlsMode() == NbdTls.Mode.ALLOW && !interrupted) {
-        require("TLS cannot be required yet", () -> obstaclesToRequiringTls(settings));
+        restart.require("TLS cannot be required yet", () -> obstaclesToRequiringTls(settings));
       }
-      checkRestart(previous.orElseThrow().settings());
+      restart.check(previous.orElseThrow().settings(), false);
       inPass = true;
     } else if (cluster.tlsMode() == NbdTls.Mode.ALLOW && !interrupted) {
-      require("TLS cannot be required yet", () -> obstaclesForWitness(settings));
+      restart.require("TLS cannot be required yet", () -> obstaclesForWitness(settings));
     }
     reloads = true;
     return next;
@@ -118,92 +106,11 @@ final class TlsRollout {
 
   private List<String> obstaclesToRequiringTls(HostSetupSettings settings)
       throws IOException, InterruptedException {
-    return isNodeStopped()
+    return restart.isNodeStopped()
         ? List.of(
             "the node on this host is not running, so the other hosts cannot be checked; run systemctl start "
                 + HostConfigFileGenerator.NODE_UNIT)
         : survey(settings).obstacles();
-  }
-
-  private void checkRestart(HostSetupSettings running) throws IOException, InterruptedException {
-    if (!host.runsSystemd()) {
-      return; // The operator restarts the services.
-    }
-    List<String> diskUnits = new ArrayList<>();
-    for (String unit : running.served().stream().map(HostConfigFileGenerator::diskUnit).toList()) {
-      if (host.systemd().isActive(unit)) {
-        diskUnits.add(unit);
-      }
-    }
-    require("the services of this host cannot be restarted safely", () -> risks(diskUnits));
-    if (!isNodeStopped()) {
-      redundant.addAll(services.redundantArrays());
-    }
-  }
-
-  private List<String> risks(List<String> diskUnits) throws IOException, InterruptedException {
-    String unknown =
-        ". If no array needs the disks of this host, run systemctl stop %s instead"
-            .formatted(String.join(" ", diskUnits));
-    if (isNodeStopped()) {
-      return diskUnits.isEmpty()
-          ? List.of()
-          : List.of(
-              "its node is not running, so its disks may hold the only copy; run systemctl start "
-                  + HostConfigFileGenerator.NODE_UNIT
-                  + unknown);
-    }
-    List<String> risks = new ArrayList<>();
-    if (!diskUnits.isEmpty()) {
-      for (String array : services.stoppedArrays()) {
-        risks.add(
-            array
-                + " is stopped on this node, so its copies cannot be checked; start it"
-                + unknown);
-      }
-    }
-    for (HostShutdownReadiness.Reason reason : services.readiness().reasons()) {
-      switch (reason.kind()) {
-        case "zookeeper", "no-standby" -> {} // Neither ZooKeeper nor a service is restarted.
-        case "array-unavailable" -> {
-          if (!diskUnits.isEmpty()) {
-            risks.add(reason.text() + unknown);
-          }
-        }
-        case "last-copy" -> {
-          if (!diskUnits.isEmpty()) {
-            risks.add(reason.text() + ", or stop the array on all nodes");
-          }
-        }
-        default -> risks.add(reason.text());
-      }
-    }
-    return risks;
-  }
-
-  private interface Check {
-    List<String> obstacles() throws IOException, InterruptedException;
-  }
-
-  private void require(String refusal, Check check) throws IOException, InterruptedException {
-    List<String> obstacles = settle(check, SETTLE_SECONDS);
-    if (!obstacles.isEmpty()) {
-      throw new CommandException(
-          ExitCode.PROTECTED,
-          "%s, so nothing was changed: %s. Then repeat this command"
-              .formatted(refusal, String.join(". Also, ", obstacles)));
-    }
-  }
-
-  /** Repeats a check until it finds no obstacle or the time is up, and returns its last result. */
-  private List<String> settle(Check check, int seconds) throws IOException, InterruptedException {
-    long deadline = services.millis() + seconds * 1000L;
-    List<String> obstacles = check.obstacles();
-    while (!obstacles.isEmpty() && services.millis() < deadline) {
-      services.pause();
-      obstacles = check.obstacles();
-    }
-    return obstacles;
   }
 
   /** Completes the pass, if one has begun, after the new settings have been installed. */
@@ -211,18 +118,7 @@ final class TlsRollout {
     if (reloads) {
       reloadAttachments();
     }
-    if (redundant.isEmpty()) {
-      return;
-    }
-    notes.accept(
-        "waiting until all copies of %s are in sync".formatted(String.join(", ", redundant)));
-    List<String> degraded = settle(this::degradedArrays, RESYNC_SECONDS);
-    if (!degraded.isEmpty()) {
-      throw new CommandException(
-          ExitCode.FAILED,
-          "this host has completed its pass, but the copies of %s are not in sync yet; check mirrorctl status, and continue with the next host when they are"
-              .formatted(String.join(", ", degraded)));
-    }
+    restart.awaitRedundancy();
   }
 
   /**
@@ -240,11 +136,6 @@ final class TlsRollout {
     }
   }
 
-  private List<String> degradedArrays() throws IOException, InterruptedException {
-    Set<String> recovered = isNodeStopped() ? Set.of() : services.redundantArrays();
-    return redundant.stream().filter(array -> !recovered.contains(array)).toList();
-  }
-
   /**
    * Describes the progress of this host, and what the operator has to do next.
    *
@@ -254,11 +145,14 @@ final class TlsRollout {
       throws IOException, InterruptedException {
     ClusterDefinition cluster = settings.cluster().orElseThrow();
     String own =
-        (cluster.tls()
-                ? "%s has completed both passes, and requires TLS."
-                : "%s has completed the first of two passes, and works with and without TLS.")
-            .formatted(settings.name());
-    if (!askOthers || settings.witness() || !host.runsSystemd() || isNodeStopped()) {
+        settings.name()
+            + switch (cluster.tlsMode()) {
+              case OFF -> " still serves clients without a certificate, and does not offer TLS.";
+              case ALLOW ->
+                  " has completed the first of two passes, and works with and without TLS.";
+              case REQUIRE -> " has completed both passes, and requires TLS.";
+            };
+    if (!askOthers || settings.witness() || !host.runsSystemd() || restart.isNodeStopped()) {
       return List.of(
           own,
           host.runsSystemd() || !inPass
@@ -269,7 +163,9 @@ final class TlsRollout {
     try {
       // A reloaded attachment takes a moment to reconnect.
       TlsSurvey survey = survey(settings);
-      for (int i = 0; i < SETTLE_SECONDS && inPass && survey.waitsOnlyForClients(); i++) {
+      for (int i = 0;
+          i < HostRestart.SETTLE_SECONDS && inPass && survey.waitsOnlyForClients();
+          i++) {
         services.pause();
         survey = survey(settings);
       }
@@ -297,10 +193,5 @@ final class TlsRollout {
     Path identity = host.path(HostConfigFileGenerator.IDENTITY);
     return NbdClientTls.trusting(host.path(HostConfigFileGenerator.CA))
         .presenting(identity, identity);
-  }
-
-  /** A node that still waits for ZooKeeper counts as stopped, because it would never reply. */
-  private boolean isNodeStopped() throws IOException {
-    return host.runsSystemd() && !host.systemd().isActive(HostConfigFileGenerator.NODE_UNIT);
   }
 }

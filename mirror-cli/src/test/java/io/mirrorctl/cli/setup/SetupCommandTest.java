@@ -46,6 +46,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
+import org.junit.jupiter.params.provider.ValueSource;
 import picocli.CommandLine;
 
 /** Runs {@code setup} on simulated hosts. {@code packaging/try-cluster} runs it on real ones. */
@@ -165,7 +166,7 @@ class SetupCommandTest {
   @Test
   void hostsJoinWithACopyOfTheClusterFile() throws IOException {
     Path disk = disk("sdb");
-    Machine h1 = firstHost("--tls --disk " + disk);
+    Machine h1 = firstHost("--disk " + disk);
     assertThat(h1.system.commands)
         .containsSubsequence(
             "restart mirrorctl-zookeeper.service",
@@ -221,10 +222,19 @@ class SetupCommandTest {
           --cluster lab --hosts h1,h2,h3=127.0.1.1       | cannot connect
           --cluster lab --hosts h1,h2,$(x)               | not a host name
           --cluster ../x --hosts h1,h2,h3                | cluster name
-          --cluster lab --hosts h1 --tls --zookeeper z:1 | omit one
           """)
   void invalidOptionsChangeNothing(String arguments, String message) throws IOException {
     assertThat(new Machine(1).setupWithoutChanges(2, arguments)).contains(message);
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"", " --zookeeper z:2181", " --tls --zookeeper z:2181"})
+  void everyNewClusterRequiresClientCertificates(String options) throws IOException {
+    Machine h1 = firstHost("--disk " + disk("sdb") + options);
+
+    assertThat(h1.path(NODE)).content().contains("tls-client-certs: true", "nbds://192.0.2.1:");
+    assertThat(h1.path(DISK)).content().contains("--tls-client-certs");
+    h1.setupWithoutChanges(0, "--tls");
   }
 
   @Test
@@ -259,7 +269,7 @@ class SetupCommandTest {
 
   @Test
   void aKeyWithoutItsPublicPartIsRepairedWithoutARestart() throws Exception {
-    Machine h1 = firstHost("--tls");
+    Machine h1 = firstHost("");
     String complete = Files.readString(h1.path(IDENTITY));
     makeKeyBare(h1);
 
@@ -271,7 +281,7 @@ class SetupCommandTest {
 
   @Test
   void aKeyThatTheOperatorHasEditedIsKeptAndNeverPrinted() throws Exception {
-    Machine h1 = firstHost("--tls");
+    Machine h1 = firstHost("");
     makeKeyBare(h1);
     String edited = Files.readString(h1.path(IDENTITY)) + "# Checked by the operator\n";
     Files.writeString(h1.path(IDENTITY), edited);
@@ -431,7 +441,7 @@ class SetupCommandTest {
 
   @Test
   void aMoveThatCrashedBeforeItSavedItsStateCanBeRepeated() throws IOException {
-    Machine h1 = firstHost("--tls");
+    Machine h1 = firstHost("");
     Files.writeString(h1.path(NODE), "http: 192.0.2.1:9809\n", StandardOpenOption.APPEND);
     String state = Files.readString(h1.path(HostSystem.SETUP_STATE));
     h1.addresses.clear();

@@ -122,6 +122,9 @@ class TlsRolloutTest {
     void checkNodeAcceptsItsFile() throws IOException {
       String text =
           system.host.read(NODE).orElseThrow().replace("/etc", system.host.path("/etc").toString());
+      if (mode(NODE) != Mode.REQUIRE) {
+        text += "insecure: [nbd]\n"; // PlainListeners does not know this simulated host.
+      }
       Cli.Run run = Cli.run("config", "--check", Files.writeString(directory.resolve("y"), text));
       assertThat(run.code()).as(run.err()).isZero();
     }
@@ -240,11 +243,11 @@ class TlsRolloutTest {
 
   @Test
   void twoPassesRequireTlsAndKeepTheNamesOfTheDisks() throws IOException {
-    assertThat(h1.unchanged(0, "")).contains("full access", "setup --tls");
+    assertThat(h1.unchanged(0, "")).contains("without a certificate");
     assertThat(h1.system.host.path(CLUSTER)).content().doesNotContain("tlsAddedLater");
     h1.unchanged(0, "--tls --dry-run");
 
-    assertThat(h2.setup(0, "--tls")).contains("h1, h3").doesNotContain("full access");
+    assertThat(h2.setup(0, "--tls")).contains("h1, h3");
     assertThat(h2.system.commands)
         .containsExactly("restart " + DISK_UNIT, "restart mirrorctl@node.service");
     assertThat(List.of(h2.mode(NODE), h2.mode(DISK))).containsOnly(Mode.ALLOW);
@@ -341,13 +344,12 @@ class TlsRolloutTest {
     var witness = new Machine(4);
     h3.down = true;
     witness.setup(0, "--witness --hosts h1,h2,h4 --join " + h1.system.host.path(CLUSTER));
-    witness.setup(0, "--tls");
-    assertThat(witness.reloads).isOne();
     assertThat(witness.unchanged(4, "--tls")).contains("h1", "h2");
 
     List.of(h1, h2).forEach(host -> host.setup(0, "--tls"));
     witness.setup(0, "--tls");
     assertThat(witness.policy().required()).isTrue();
+    assertThat(witness.reloads).isOne();
   }
 
   @Test
@@ -401,16 +403,15 @@ class TlsRolloutTest {
   }
 
   @Test
-  void aHostThatJoinsWithAnOldFileHoldsUpTheSecondPassUntilItCatchesUp() throws IOException {
-    Path old = Files.copy(h1.system.host.path(CLUSTER), directory.resolve("old"));
-    firstPass();
+  void aHostThatJoinsAPlainClusterBeginsWithTheFirstPass() throws IOException {
     var h4 = new Machine(4);
-    assertThat(h4.setup(0, "--hosts h1,h2,h3,h4 --join " + old)).contains("full access");
+    assertThat(h4.setup(0, "--hosts h1,h2,h3,h4 --join " + h1.system.host.path(CLUSTER)))
+        .contains("first of two passes");
+    assertThat(h4.mode(NODE)).isEqualTo(Mode.ALLOW);
+    assertThat(h4.policy().required()).isFalse();
     h1.setup(0, "--hosts h1,h2,h3,h4");
 
-    assertThat(h1.unchanged(4, "--tls")).contains("h4");
-
-    h4.setup(0, "--tls");
+    firstPass();
     h1.setup(0, "--tls");
     assertThat(h1.mode(NODE)).isEqualTo(Mode.REQUIRE);
   }
