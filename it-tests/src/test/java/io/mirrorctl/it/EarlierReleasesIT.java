@@ -20,6 +20,7 @@ import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
 import io.mirrorctl.node.targets.TargetChangeRequest;
+import io.mirrorctl.node.targets.TestInitiators;
 import io.mirrorctl.tiers.RepetitionsAfter;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -271,7 +272,7 @@ class EarlierReleasesIT {
           List.of(
               new TargetChangeRequest.Create(target, mode),
               new TargetChangeRequest.Map(target, "m"),
-              new TargetChangeRequest.Allow(target, TargetChangeRequest.ANY))) {
+              TestInitiators.allowAny(target))) {
         var _ = ClusterNodes.ask(released, new NodeRequest.ChangeTarget(change));
       }
       try (PlainInitiator owner = PlainInitiator.loginWithRetries(oldPortal)) {

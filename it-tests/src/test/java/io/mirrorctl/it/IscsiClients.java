@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.targets.TargetChangeRequest;
+import io.mirrorctl.node.targets.TestInitiators;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.List;
@@ -50,7 +51,7 @@ final class IscsiClients implements CrashClients {
   private static void createTarget(ServedArray array) throws IOException, InterruptedException {
     change(array, new TargetChangeRequest.Create(TARGET));
     change(array, new TargetChangeRequest.Map(TARGET, ServedArray.NAME));
-    change(array, new TargetChangeRequest.Allow(TARGET, TargetChangeRequest.ANY));
+    change(array, TestInitiators.allowAny(TARGET));
   }
 
   private static void change(ServedArray array, TargetChangeRequest change)

@@ -7,10 +7,12 @@ import io.mirrorctl.core.FreePorts;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.iscsi.PlainInitiator;
+import io.mirrorctl.iscsi.TestChap;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.targets.TargetChangeRequest;
+import io.mirrorctl.node.targets.TestInitiators;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.List;
@@ -96,7 +98,7 @@ class IscsiHeadFailoverIT {
       assertThat(n2.ready().fields()).containsEntry("iscsi", "").containsEntry("iscsi-head", "n1");
       change(n1, new TargetChangeRequest.Create(TARGET));
       change(n1, new TargetChangeRequest.Map(TARGET, ARRAY));
-      change(n1, new TargetChangeRequest.Allow(TARGET, TargetChangeRequest.ANY));
+      change(n1, TestInitiators.allowAny(TARGET));
 
       var written = new AcknowledgedWrites();
       try (PlainInitiator initiator = PlainInitiator.login(Endpoint.parse(portal))) {
@@ -117,7 +119,7 @@ class IscsiHeadFailoverIT {
         written.assertReadable(initiator);
         initiator.write(0, 1);
       }
-      String url = "iscsi://%s/%s/0".formatted(second, TARGET);
+      String url = TestChap.url(second, TARGET);
       assertThat(Tool.of("iscsi-inq", url).run().out()).contains("Vendor:MIRRORCT");
       assertThat(n2.terminate()).isZero();
     }

@@ -4,9 +4,11 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.iscsi.TestChap;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.targets.TargetChangeRequest;
 import io.mirrorctl.node.targets.TargetRecord.ChapCredential;
+import io.mirrorctl.node.targets.TestInitiators;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -61,7 +63,7 @@ class IscsiIT {
     change(new TargetChangeRequest.Create(TARGET));
     change(
         TargetChangeRequest.Map.builder(TARGET, ServedArray.NAME).thin(true).atomic(true).build());
-    change(new TargetChangeRequest.Allow(TARGET, TargetChangeRequest.ANY));
+    change(TestInitiators.allowAny(TARGET));
     change(
         new TargetChangeRequest.Allow(
             TARGET,
@@ -91,12 +93,12 @@ class IscsiIT {
   }
 
   private static String url() {
-    return "iscsi://%s/%s/0".formatted(portal, TARGET);
+    return TestChap.url(portal, TARGET);
   }
 
   @Test
   void iscsiLsFindsTheTargetAndItsLun() {
-    String list = Tool.of("iscsi-ls", "--show-luns", "iscsi://" + portal).run().out();
+    String list = Tool.of("iscsi-ls", "--show-luns", TestChap.portalUrl(portal)).run().out();
 
     assertThat(list).contains("Target:%s Portal:%s,1".formatted(TARGET, portal));
     assertThat(list).containsPattern("Lun:0 +Type:DIRECT_ACCESS");

@@ -7,6 +7,7 @@ import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.dlm.zookeeper.TcpProxy;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.targets.TargetChangeRequest;
+import io.mirrorctl.node.targets.TestInitiators;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.List;
@@ -71,7 +72,7 @@ class IscsiMultipathIT {
         List.of(
             new TargetChangeRequest.Create(TARGET),
             new TargetChangeRequest.Map(TARGET, ServedArray.NAME),
-            new TargetChangeRequest.Allow(TARGET, TargetChangeRequest.ANY))) {
+            TestInitiators.allowAny(TARGET))) {
       array.ask(new NodeRequest.ChangeTarget(change));
     }
   }

@@ -8,6 +8,7 @@ import io.mirrorctl.iscsi.PlainInitiator;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.targets.TargetChangeRequest;
+import io.mirrorctl.node.targets.TestInitiators;
 import java.nio.file.Path;
 import java.util.List;
 import org.junit.jupiter.api.Tag;
@@ -29,9 +30,7 @@ class IscsiSessionLimitIT {
       array.ask(new NodeRequest.ChangeTarget(new TargetChangeRequest.Create(TARGET)));
       array.ask(
           new NodeRequest.ChangeTarget(new TargetChangeRequest.Map(TARGET, ServedArray.NAME)));
-      array.ask(
-          new NodeRequest.ChangeTarget(
-              new TargetChangeRequest.Allow(TARGET, TargetChangeRequest.ANY)));
+      array.ask(new NodeRequest.ChangeTarget(TestInitiators.allowAny(TARGET)));
       Endpoint portal = Endpoint.parse(array.node().ready().fields().get("iscsi"));
 
       for (int isid = 1; isid <= 70; isid++) {

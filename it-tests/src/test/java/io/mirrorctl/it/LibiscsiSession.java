@@ -6,6 +6,7 @@ import static java.lang.foreign.ValueLayout.JAVA_INT;
 import static java.lang.foreign.ValueLayout.JAVA_LONG;
 
 import io.mirrorctl.core.block.HostPrerequisites;
+import io.mirrorctl.iscsi.TestChap;
 import java.io.IOException;
 import java.lang.foreign.Arena;
 import java.lang.foreign.FunctionDescriptor;
@@ -62,6 +63,8 @@ final class LibiscsiSession implements AutoCloseable {
     private static final MethodHandle SET_TARGET = ofContext("iscsi_set_targetname", ADDRESS);
     private static final MethodHandle SET_ISID =
         ofContext("iscsi_set_isid_random", JAVA_INT, JAVA_INT);
+    private static final MethodHandle SET_CHAP =
+        ofContext("iscsi_set_initiator_username_pwd", ADDRESS, ADDRESS);
     private static final MethodHandle SET_TIMEOUT = ofContext("iscsi_set_timeout", JAVA_INT);
     private static final MethodHandle SET_NO_RECONNECT =
         link("iscsi_set_noautoreconnect", FunctionDescriptor.ofVoid(ADDRESS, JAVA_INT));
@@ -127,6 +130,12 @@ final class LibiscsiSession implements AutoCloseable {
         MemorySegment context = session.context;
         session.check(call(Library.SET_TYPE, context, NORMAL_SESSION));
         session.check(call(Library.SET_TARGET, context, arena.allocateFrom(target)));
+        session.check(
+            call(
+                Library.SET_CHAP,
+                context,
+                arena.allocateFrom(TestChap.USER),
+                arena.allocateFrom(TestChap.SECRET)));
         session.check(call(Library.SET_ISID, context, isid, 0));
         session.check(call(Library.SET_TIMEOUT, context, (int) timeout.toSeconds()));
         Object _ = call(Library.SET_NO_RECONNECT, context, 1);

@@ -15,6 +15,7 @@ import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.targets.IscsiHeadsStatus;
 import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
 import io.mirrorctl.node.targets.TargetChangeRequest;
+import io.mirrorctl.node.targets.TestInitiators;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.nio.file.Files;
@@ -284,7 +285,7 @@ final class MultiHeadFixture implements AutoCloseable {
       Lun lun = luns.get(i);
       change(0, new TargetChangeRequest.Create(lun.target(), Optional.of(lun.mode())));
       change(i % 2, new TargetChangeRequest.Map(lun.target(), lun.array()));
-      change(1, new TargetChangeRequest.Allow(lun.target(), TargetChangeRequest.ANY));
+      change(1, TestInitiators.allowAny(lun.target()));
     }
     awaitAllUp();
   }

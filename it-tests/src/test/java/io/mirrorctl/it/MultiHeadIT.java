@@ -3,6 +3,7 @@ package io.mirrorctl.it;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
+import io.mirrorctl.iscsi.TestChap;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
 import java.io.IOException;
@@ -202,9 +203,7 @@ class MultiHeadIT {
       String suite, MultiHeadFixture.Lun lun, MultiHeadFixture heads, int first)
       throws IOException {
     var command = new ArrayList<>(List.of("iscsi-test-cu", "--dataloss", "--test", suite));
-    heads
-        .portals(first)
-        .forEach(portal -> command.add("iscsi://%s/%s/0".formatted(portal, lun.target())));
+    heads.portals(first).forEach(portal -> command.add(TestChap.url(portal, lun.target())));
     try (MultipathDisk disk =
         MultipathDisk.connect(heads.portals(first), lun.target(), "iqn.2026-01.com.example:h", 1)) {
       // libiscsi 1.19 expects zeroes in one more block than it has zeroed.

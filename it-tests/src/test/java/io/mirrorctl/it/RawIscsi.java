@@ -3,6 +3,7 @@ package io.mirrorctl.it;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.google.common.net.HostAndPort;
+import io.mirrorctl.iscsi.TestChap;
 import java.io.EOFException;
 import java.io.IOException;
 import java.net.InetSocketAddress;
@@ -10,6 +11,7 @@ import java.net.StandardSocketOptions;
 import java.nio.ByteBuffer;
 import java.nio.channels.SocketChannel;
 import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.ConcurrentHashMap;
@@ -98,23 +100,33 @@ final class RawIscsi implements RawDisk {
   }
 
   private void negotiate(String target, String initiator, int isid) throws IOException {
+    var _ =
+        TestChap.authenticate(
+            initiator,
+            target,
+            TestChap.SECRET,
+            (flags, text) -> Optional.of(loginStep(isid, flags, text)));
     String solicited = solicitedDataOnly ? "Yes" : "No";
     String immediate = solicitedDataOnly ? "No" : "Yes";
-    byte[] keys =
+    String keys =
         String.join(
-                "\0",
-                "InitiatorName=" + initiator,
-                "TargetName=" + target,
-                "SessionType=Normal",
-                "InitialR2T=" + solicited,
-                "ImmediateData=" + immediate,
-                "FirstBurstLength=" + SEGMENT,
-                "MaxBurstLength=" + SEGMENT,
-                "MaxRecvDataSegmentLength=" + SEGMENT,
-                "")
-            .getBytes(UTF_8);
-    // Go directly from the operational stage to the full feature phase.
-    ByteBuffer header = header(IMMEDIATE | LOGIN, 0x87, 0);
+            "\0",
+            "InitialR2T=" + solicited,
+            "ImmediateData=" + immediate,
+            "FirstBurstLength=" + SEGMENT,
+            "MaxBurstLength=" + SEGMENT,
+            "MaxRecvDataSegmentLength=" + SEGMENT,
+            "");
+    String agreed = loginStep(isid, 0x87, keys);
+    maxImmediateBytes =
+        solicitedDataOnly
+            ? 0
+            : Integer.parseInt(agreed.split("FirstBurstLength=", 2)[1].split("\0", 2)[0]);
+  }
+
+  private String loginStep(int isid, int flags, String text) throws IOException {
+    byte[] keys = text.getBytes(UTF_8);
+    ByteBuffer header = header(IMMEDIATE | LOGIN, flags, 0);
     header.putLong(8, (long) isid << 16).putInt(24, commandNumber);
     send(header, ByteBuffer.wrap(keys), 0, keys.length);
     Message response = receive();
@@ -123,11 +135,7 @@ final class RawIscsi implements RawDisk {
       throw new IOException("the target refuses the login: %04x".formatted(status));
     }
     expectedStatus = response.header.getInt(24) + 1;
-    String agreed = UTF_8.decode(response.data).toString();
-    maxImmediateBytes =
-        solicitedDataOnly
-            ? 0
-            : Integer.parseInt(agreed.split("FirstBurstLength=", 2)[1].split("\0", 2)[0]);
+    return UTF_8.decode(response.data).toString();
   }
 
   private void awaitReady() throws IOException {

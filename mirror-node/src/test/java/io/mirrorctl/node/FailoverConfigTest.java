@@ -11,6 +11,7 @@ import io.mirrorctl.node.daemon.TargetConfig;
 import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
 import io.mirrorctl.node.targets.TargetChangeRequest;
 import io.mirrorctl.node.targets.TargetStatus;
+import io.mirrorctl.node.targets.TestInitiators;
 import io.mirrorctl.node.targets.WantedTarget;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -68,7 +69,7 @@ class FailoverConfigTest {
             TARGET,
             multiHead ? Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE) : Optional.empty(),
             List.of(luns),
-            List.of(new TargetChangeRequest.Allow(TARGET, initiator)));
+            List.of(TestInitiators.allow(TARGET, initiator)));
     return new TargetConfig(IscsiHosts.PORTAL.portals(), Optional.empty(), List.of(target));
   }
 }

@@ -12,6 +12,7 @@ import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.TargetConfig;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
 import io.mirrorctl.node.targets.TargetChangeRequest;
+import io.mirrorctl.node.targets.TestInitiators;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Optional;
@@ -42,7 +43,7 @@ class LateDisksTest {
           List.of(
               new TargetChangeRequest.Create(TARGET, Optional.empty()),
               new TargetChangeRequest.Map(TARGET, "vol"),
-              new TargetChangeRequest.Allow(TARGET, TargetChangeRequest.ANY))) {
+              TestInitiators.allowAny(TARGET))) {
         var _ = node.execute(new NodeRequest.ChangeTarget(change));
       }
     }

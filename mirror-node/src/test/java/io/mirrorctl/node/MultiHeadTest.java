@@ -13,6 +13,7 @@ import io.mirrorctl.node.daemon.TargetConfig;
 import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
 import io.mirrorctl.node.targets.TargetChangeRequest;
 import io.mirrorctl.node.targets.TargetStatus;
+import io.mirrorctl.node.targets.TestInitiators;
 import io.mirrorctl.node.targets.WantedTarget;
 import java.io.IOException;
 import java.net.InetAddress;
@@ -78,7 +79,7 @@ class MultiHeadTest {
             TARGET,
             Optional.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE),
             List.of(IscsiHosts.map()),
-            List.of(new TargetChangeRequest.Allow(TARGET, TargetChangeRequest.ANY)));
+            List.of(TestInitiators.allowAny(TARGET)));
     var config = new TargetConfig(IscsiHosts.PORTAL.portals(), Optional.empty(), List.of(wanted));
     try (var hosts = new IscsiHosts(directory, true)) {
       Host a = hosts.start("a", config);

@@ -21,6 +21,9 @@ public final class PlainInitiator implements Closeable {
   /** The target to which the initiator logs in. */
   public static final String TARGET = TestPortal.TARGET;
 
+  /** The name with which the initiator logs in. */
+  public static final String NAME = RawInitiator.NAME;
+
   private static final int ASYNC_MESSAGE = 0x32;
   private static final int BLOCK = 512;
   private static final int REGISTER = 0;
@@ -40,13 +43,30 @@ public final class PlainInitiator implements Closeable {
 
   /** Logs in as one of many initiator ports. */
   public static PlainInitiator login(Endpoint portal, int isid) throws IOException {
-    return new PlainInitiator(RawInitiator.login(portal, isid));
+    return login(portal, isid, TestChap.SECRET);
+  }
+
+  /** Logs in with another secret than that of {@link TestChap}. */
+  public static PlainInitiator login(Endpoint portal, int isid, String secret) throws IOException {
+    return new PlainInitiator(RawInitiator.loginWithChap(portal, isid, secret));
+  }
+
+  /** Attempts a login that skips the security stage, and returns the login status. */
+  public static int loginStatusWithoutChap(Endpoint portal) throws IOException {
+    try (RawInitiator raw = RawInitiator.connect(portal)) {
+      return raw.tryLogin(1).u16(36);
+    }
   }
 
   /** Attempts a login and disconnects. Returns the login status, such as 0x0301. */
   public static int loginStatus(Endpoint portal, int isid) throws IOException {
+    return loginStatus(portal, isid, TestChap.SECRET);
+  }
+
+  /** Works like {@link #loginStatus(Endpoint, int)} with another secret. */
+  public static int loginStatus(Endpoint portal, int isid, String secret) throws IOException {
     try (RawInitiator raw = RawInitiator.connect(portal)) {
-      return raw.tryLogin(isid).u16(36);
+      return raw.tryLoginWithChap(isid, secret).u16(36);
     }
   }
 
@@ -181,6 +201,11 @@ public final class PlainInitiator implements Closeable {
       found.add(data.getLong(at));
     }
     return found;
+  }
+
+  /** Ends the session with a logout, which {@link #close} omits. */
+  public void logOut() throws IOException {
+    assertThat(raw.exchange(raw.logout()).opcode()).isEqualTo(PduConstants.LOGOUT_RESPONSE);
   }
 
   @Override

@@ -13,6 +13,8 @@ import java.net.InetSocketAddress;
 import java.nio.ByteBuffer;
 import java.nio.channels.SocketChannel;
 import java.util.HexFormat;
+import java.util.Optional;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.stream.Stream;
 
 /**
@@ -53,7 +55,29 @@ final class RawInitiator implements Closeable {
   /** Connects and logs in. Each concurrent session needs its own ISID. */
   static RawInitiator login(Endpoint address, int isid, String... keys) throws IOException {
     RawInitiator initiator = connect(address);
-    IncomingPdu answer = initiator.tryLogin(isid, keys);
+    return start(initiator, initiator.tryLogin(isid, keys));
+  }
+
+  /** Logs in, and uses the credentials of {@link TestChap} if the target demands CHAP. */
+  static RawInitiator loginWithChap(Endpoint address, int isid, String secret) throws IOException {
+    RawInitiator initiator = connect(address);
+    return start(initiator, initiator.tryLoginWithChap(isid, secret));
+  }
+
+  /** Attempts a login like {@link #loginWithChap}, and returns the last response. */
+  IncomingPdu tryLoginWithChap(int isid, String secret) throws IOException {
+    var last = new AtomicReference<IncomingPdu>();
+    TestChap.Step step =
+        (flags, keys) -> {
+          last.set(loginStep(isid, flags, keys));
+          return last.get().u16(36) == 0 ? Optional.of(last.get().text()) : Optional.empty();
+        };
+    return TestChap.authenticate(NAME, TestPortal.TARGET, secret, step)
+        ? loginStep(isid, 0x87, "")
+        : last.get();
+  }
+
+  private static RawInitiator start(RawInitiator initiator, IncomingPdu answer) throws IOException {
     assertThat(answer.u16(36)).describedAs("status").isZero();
     initiator.headerDigest = answer.text().contains("HeaderDigest=CRC32C");
     initiator.dataDigest = answer.text().contains("DataDigest=CRC32C");
@@ -77,9 +101,13 @@ final class RawInitiator implements Closeable {
 
   /** Sends a login request that contains only the given text, and returns the response. */
   IncomingPdu tryLogin(int isid, String text) throws IOException {
+    return loginStep(isid, 0x87, text);
+  }
+
+  private IncomingPdu loginStep(int isid, int flags, String text) throws IOException {
     send(
         new OutgoingPdu(0x43)
-            .u8(1, 0x87)
+            .u8(1, flags)
             .u64(8, (long) isid << 16)
             .u32(16, tag++)
             .u32(24, commandNumber)

@@ -6,6 +6,7 @@ import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.HostPrerequisites;
+import io.mirrorctl.iscsi.TestChap;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.BufferedReader;
 import java.io.Closeable;
@@ -39,11 +40,16 @@ class ConnectedInitiatorTest {
     String lun =
         """
         json:{"driver":"raw","file":{"driver":"iscsi","transport":"tcp","portal":"%s",
-        "target":"%s","lun":0,"initiator-name":"%s"}}\
+        "target":"%s","lun":0,"initiator-name":"%s","user":"%s","password-secret":"chap"}}\
         """
-            .formatted(node.node().iscsiAddresses().getFirst(), DISKS, initiator)
+            .formatted(node.node().iscsiAddresses().getFirst(), DISKS, initiator, TestChap.USER)
             .replace("\n", "");
-    return new ProcessBuilder("qemu-io", "-f", "raw", lun).redirectErrorStream(true).start();
+    Cli.Run secret = node.run("target", "secret", DISKS, initiator);
+    String object =
+        "secret,id=chap,data=" + (secret.code() == 0 ? secret.out().strip() : "unknown");
+    return new ProcessBuilder("qemu-io", "--object", object, "-f", "raw", lun)
+        .redirectErrorStream(true)
+        .start();
   }
 
   /** Makes the program execute a command, and returns the line that reports the result. */

@@ -46,7 +46,8 @@ public final class ArrayException extends IOException {
     SIZE("--size"),
     NO_UNDO("--no-undo"),
     ERASE("--erase"),
-    NO_CHECKSUMS("--no-checksums");
+    NO_CHECKSUMS("--no-checksums"),
+    INITIATORS_STOPPED("--initiators-stopped");
 
     private final String flag;
 

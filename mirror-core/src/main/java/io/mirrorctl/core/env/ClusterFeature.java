@@ -7,7 +7,10 @@ package io.mirrorctl.core.env;
 public enum ClusterFeature {
   COMBINED_CHECKSUMS("combined-checksums"),
   /** Scheduled snapshots and rollback. */
-  RECOVERY("recovery");
+  RECOVERY("recovery"),
+
+  /** The access rules that follow release 0.6, such as generated CHAP secrets. */
+  ACCESS("access");
 
   private final String key;
 

@@ -2,6 +2,9 @@ package io.mirrorctl.cli.demo;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import com.google.common.hash.HashCode;
+import com.google.common.hash.Hashing;
+import io.mirrorctl.node.targets.GeneratedSecret;
 import java.io.BufferedInputStream;
 import java.io.Closeable;
 import java.io.DataInputStream;
@@ -10,10 +13,11 @@ import java.net.InetSocketAddress;
 import java.net.Socket;
 import java.nio.ByteBuffer;
 import java.time.Duration;
+import java.util.HexFormat;
 
 /**
- * A minimal iSCSI initiator. It opens one session to access LUN 0 of a target, and supports neither
- * CHAP nor digests.
+ * A minimal iSCSI initiator. It opens one session to access LUN 0 of a target, and does not support
+ * digests.
  *
  * <p>Threading: may be used by one thread at a time. After an {@link IOException} the session is
  * unusable.
@@ -48,6 +52,10 @@ final class DemoInitiator implements Closeable {
   private static final int READS = 0x40;
   private static final int WRITES = 0x20;
   private static final int HAS_STATUS = 0x01;
+  private static final int SECURITY = 0x00;
+  private static final int TO_OPERATIONAL = 0x81;
+  private static final int TO_FULL_FEATURE = 0x87;
+  private static final int CHAP_SHA_256 = 7;
 
   private static final ByteBuffer NO_DATA = ByteBuffer.allocate(0);
 
@@ -99,7 +107,8 @@ final class DemoInitiator implements Closeable {
    *
    * @param path a number that distinguishes the sessions of one initiator
    */
-  static DemoInitiator login(InetSocketAddress portal, String target, String initiator, int path)
+  static DemoInitiator login(
+      InetSocketAddress portal, String target, String initiator, GeneratedSecret chap, int path)
       throws IOException {
     var socket = new Socket();
     try {
@@ -107,7 +116,8 @@ final class DemoInitiator implements Closeable {
       socket.setSoTimeout((int) TIMEOUT.toMillis());
       socket.setTcpNoDelay(true);
       var session = new DemoInitiator(socket);
-      session.negotiate(target, initiator, path);
+      session.authenticate(target, initiator, chap, path);
+      session.negotiate(path);
       return session;
     } catch (IOException e) {
       socket.close();
@@ -115,33 +125,59 @@ final class DemoInitiator implements Closeable {
     }
   }
 
-  private void negotiate(String target, String initiator, int path) throws IOException {
-    String keys =
-        String.join(
-            "\0",
+  private void authenticate(String target, String initiator, GeneratedSecret chap, int path)
+      throws IOException {
+    var _ =
+        loginStep(
+            SECURITY,
+            path,
             "InitiatorName=" + initiator,
             "TargetName=" + target,
             "SessionType=Normal",
+            "AuthMethod=CHAP");
+    String challenge = loginStep(SECURITY, path, "CHAP_A=" + CHAP_SHA_256);
+    HashCode response =
+        Hashing.sha256()
+            .newHasher()
+            .putByte((byte) Integer.parseInt(value(challenge, "CHAP_I")))
+            .putString(chap.secret(), UTF_8)
+            .putBytes(HexFormat.of().parseHex(value(challenge, "CHAP_C").substring("0x".length())))
+            .hash();
+    var _ = loginStep(TO_OPERATIONAL, path, "CHAP_N=" + chap.user(), "CHAP_R=0x" + response);
+  }
+
+  private void negotiate(int path) throws IOException {
+    String negotiated =
+        loginStep(
+            TO_FULL_FEATURE,
+            path,
             "InitialR2T=No",
             "ImmediateData=Yes",
             "FirstBurstLength=" + MAX_WRITE_BYTES,
             "MaxBurstLength=" + MAX_WRITE_BYTES,
-            "MaxRecvDataSegmentLength=" + MAX_WRITE_BYTES,
-            "");
-    // Go directly from the operational stage to the full feature phase. The ISID is of the random
-    // type.
-    ByteBuffer header = header(IMMEDIATE | LOGIN, 0x87, 0);
+            "MaxRecvDataSegmentLength=" + MAX_WRITE_BYTES);
+    maxImmediateBytes = Integer.parseInt(value(negotiated, "FirstBurstLength"));
+  }
+
+  /** Sends one login request, and returns the keys of the response. */
+  private String loginStep(int flags, int path, String... keys) throws IOException {
+    // The ISID is of the random type.
+    ByteBuffer header = header(IMMEDIATE | LOGIN, flags, 0);
     header.put(8, (byte) 0x80).put(13, (byte) path).putInt(24, commandNumber);
-    send(header, ByteBuffer.wrap(keys.getBytes(UTF_8)));
+    send(header, ByteBuffer.wrap((String.join("\0", keys) + "\0").getBytes(UTF_8)));
     Pdu response = receive();
     int status = response.header.getShort(36);
-    if (response.opcode() != LOGIN_RESPONSE || status != 0 || !response.has(FINAL)) {
+    if (response.opcode() != LOGIN_RESPONSE
+        || status != 0
+        || response.has(FINAL) != (flags != SECURITY)) {
       throw new IOException("the target rejected the login with status %04x".formatted(status));
     }
     expectedStatus = response.header.getInt(24) + 1;
-    String negotiated = UTF_8.decode(response.data).toString();
-    maxImmediateBytes =
-        Integer.parseInt(negotiated.split("FirstBurstLength=", 2)[1].split("\0", 2)[0]);
+    return UTF_8.decode(response.data).toString();
+  }
+
+  private static String value(String keys, String key) {
+    return keys.split(key + "=", 2)[1].split("\0", 2)[0];
   }
 
   /** Sends TEST UNIT READY. */

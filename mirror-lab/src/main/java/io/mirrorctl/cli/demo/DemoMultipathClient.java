@@ -1,6 +1,7 @@
 package io.mirrorctl.cli.demo;
 
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.targets.GeneratedSecret;
 import java.io.Closeable;
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -47,6 +48,7 @@ final class DemoMultipathClient implements Closeable {
     private final InetSocketAddress portal;
     private final String target;
     private final String initiator;
+    private final GeneratedSecret chap;
     private final int number;
 
     /**
@@ -60,10 +62,16 @@ final class DemoMultipathClient implements Closeable {
      */
     private int commands;
 
-    Path(InetSocketAddress portal, String target, String initiator, int number) {
+    Path(
+        InetSocketAddress portal,
+        String target,
+        String initiator,
+        GeneratedSecret chap,
+        int number) {
       this.portal = portal;
       this.target = target;
       this.initiator = initiator;
+      this.chap = chap;
       this.number = number;
     }
 
@@ -71,7 +79,7 @@ final class DemoMultipathClient implements Closeable {
     synchronized boolean open() {
       if (session.isEmpty()) {
         try {
-          session = Optional.of(DemoInitiator.login(portal, target, initiator, number));
+          session = Optional.of(DemoInitiator.login(portal, target, initiator, chap, number));
         } catch (IOException e) {
           return false; // The path's head is not serving now.
         }
@@ -108,12 +116,16 @@ final class DemoMultipathClient implements Closeable {
 
   /** Logs in at all portals, and waits until the LUN is ready on each path. */
   static DemoMultipathClient connect(
-      List<InetSocketAddress> portals, String target, String initiator, Env env)
+      List<InetSocketAddress> portals,
+      String target,
+      String initiator,
+      GeneratedSecret chap,
+      Env env)
       throws IOException {
     var disk = new DemoMultipathClient(env);
     try {
       for (InetSocketAddress portal : portals) {
-        var path = new Path(portal, target, initiator, disk.paths.size());
+        var path = new Path(portal, target, initiator, chap, disk.paths.size());
         disk.paths.add(path);
         disk.awaitReady(path);
       }

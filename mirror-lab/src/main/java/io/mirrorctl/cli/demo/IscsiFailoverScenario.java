@@ -7,6 +7,7 @@ import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.targets.GeneratedSecret;
 import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
 import io.mirrorctl.node.targets.TargetChangeRequest;
 import java.io.IOException;
@@ -44,8 +45,11 @@ final class IscsiFailoverScenario {
     steps.createDisks(input.bytes());
     steps.startNodes(_ -> List.of("--iscsi", allocatePortal()), true);
     createTarget();
+    GeneratedSecret chap =
+        steps.first().client().call(new NodeRequest.ChapSecret(TARGET, INITIATOR, false));
     String sha256;
-    try (DemoMultipathClient disk = DemoMultipathClient.connect(portals, TARGET, INITIATOR, env)) {
+    try (DemoMultipathClient disk =
+        DemoMultipathClient.connect(portals, TARGET, INITIATOR, chap, env)) {
       steps.printStep(
           "Both nodes serve the mirror as one iSCSI disk: n1 at %s and n2 at %s. An"
               + " initiator has logged in to both.",

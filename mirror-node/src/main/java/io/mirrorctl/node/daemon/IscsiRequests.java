@@ -3,8 +3,10 @@ package io.mirrorctl.node.daemon;
 import static java.util.Objects.requireNonNull;
 
 import com.fasterxml.jackson.annotation.JsonTypeName;
+import io.mirrorctl.iscsi.IscsiName;
 import io.mirrorctl.node.daemon.NodeRequest.Outcome;
 import io.mirrorctl.node.daemon.NodeRequest.Query;
+import io.mirrorctl.node.targets.GeneratedSecret;
 import io.mirrorctl.node.targets.IscsiHeadsStatus;
 import io.mirrorctl.node.targets.TargetChangeRequest;
 import io.mirrorctl.node.targets.TargetStatus;
@@ -22,6 +24,21 @@ interface IscsiRequests {
   record ChangeTarget(TargetChangeRequest target) implements NodeRequest<Outcome> {
     public ChangeTarget {
       requireNonNull(target, "no change given");
+    }
+  }
+
+  /**
+   * Returns the generated CHAP secret of an initiator. Nodes of earlier releases reject this
+   * request.
+   *
+   * @param replace whether to generate a new secret first
+   */
+  @JsonTypeName("chap-secret")
+  record ChapSecret(String target, String initiator, boolean replace)
+      implements NodeRequest<GeneratedSecret> {
+    public ChapSecret {
+      target = IscsiName.of(target);
+      initiator = TargetChangeRequest.initiatorName(initiator);
     }
   }
 

@@ -55,6 +55,7 @@ public sealed interface NodeRequest<A>
         ClusterRequests.SetQuorumOwner,
         ClusterRequests.Leave,
         IscsiRequests.ChangeTarget,
+        IscsiRequests.ChapSecret,
         IscsiRequests.Failover,
         IscsiRequests.Failback,
         IscsiRequests.Prefer,

@@ -3,7 +3,10 @@ package io.mirrorctl.node.daemon;
 import static java.util.Objects.requireNonNull;
 
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
+import com.fasterxml.jackson.annotation.JsonInclude;
+import com.fasterxml.jackson.annotation.JsonSetter;
 import com.fasterxml.jackson.annotation.JsonTypeName;
+import com.fasterxml.jackson.annotation.Nulls;
 import java.time.Instant;
 import java.util.List;
 import java.util.Optional;
@@ -24,14 +27,32 @@ public sealed interface VolumeRollback<A> extends NodeRequest.OfVolumes<A> {
     NONE
   }
 
+  /** What the caller knows about the iSCSI initiators that have not logged out. */
+  enum Initiators {
+    /** They may return with cached data, so the rollback is refused. */
+    MAY_RETURN,
+    /** Their hosts have been shut down or restarted, or have closed the disk. */
+    STOPPED
+  }
+
   /**
    * Performs the checks of a {@link Run} that read no data, and changes nothing.
    *
    * @param detaching the host on which the caller will detach the volume after pausing its failover
    */
   @JsonTypeName("check-rollback")
-  record Check(SnapshotName snapshot, boolean noUndo, Optional<String> detaching)
+  record Check(
+      SnapshotName snapshot,
+      boolean noUndo,
+      Optional<String> detaching,
+      @JsonInclude(JsonInclude.Include.NON_DEFAULT) @JsonSetter(nulls = Nulls.AS_EMPTY)
+          boolean initiatorsStopped)
       implements VolumeRollback<Plan> {
+    /** Creates a request that treats initiators as {@link Initiators#MAY_RETURN}. */
+    public Check(SnapshotName snapshot, boolean noUndo, Optional<String> detaching) {
+      this(snapshot, noUndo, detaching, false);
+    }
+
     public Check {
       requireNonNull(snapshot, "no snapshot given");
     }
@@ -64,7 +85,17 @@ public sealed interface VolumeRollback<A> extends NodeRequest.OfVolumes<A> {
    * disconnects, the rollback is cancelled, unless it has begun to write.
    */
   @JsonTypeName("rollback")
-  record Run(SnapshotName snapshot, boolean noUndo) implements VolumeRollback<Result> {
+  record Run(
+      SnapshotName snapshot,
+      boolean noUndo,
+      @JsonInclude(JsonInclude.Include.NON_DEFAULT) @JsonSetter(nulls = Nulls.AS_EMPTY)
+          boolean initiatorsStopped)
+      implements VolumeRollback<Result> {
+    /** Creates a request that treats initiators as {@link Initiators#MAY_RETURN}. */
+    public Run(SnapshotName snapshot, boolean noUndo) {
+      this(snapshot, noUndo, false);
+    }
+
     public Run {
       requireNonNull(snapshot, "no snapshot given");
     }

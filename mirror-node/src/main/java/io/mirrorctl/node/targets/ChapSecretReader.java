@@ -35,15 +35,18 @@ final class ChapSecretReader {
   private ChapSecretReader() {}
 
   /**
-   * Returns the CHAP credentials for an initiator and its target. Returns empty if the initiator is
-   * allowed to log in without authentication.
+   * Returns the CHAP credentials for an initiator and its target. Returns empty if the entry has no
+   * secret.
    *
    * @throws IOException if a secret is unavailable, or its file is accessible to users other than
    *     the owner
    */
   static Optional<IscsiTargetLookup.Chap> of(TargetRecord.Initiator entry) throws IOException {
     if (entry.chap().isEmpty()) {
-      return Optional.empty();
+      return entry
+          .generated()
+          .map(one -> new IscsiTargetLookup.Credentials(one.user(), one.secret()))
+          .map(initiator -> new IscsiTargetLookup.Chap(initiator, Optional.empty()));
     }
     IscsiTargetLookup.Credentials initiator = read(entry.chap().get());
     Optional<IscsiTargetLookup.Credentials> target =

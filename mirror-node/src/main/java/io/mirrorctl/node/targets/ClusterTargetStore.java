@@ -19,6 +19,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.UUID;
+import java.util.function.UnaryOperator;
 
 /**
  * The store for a cluster's targets. The targets are kept in records that all nodes share; see
@@ -99,6 +100,34 @@ public final class ClusterTargetStore implements TargetStore {
   public void remove(String name) throws IOException {
     targetRecord(name).remove();
     numbersOf(name).remove();
+    sessions().update(name, _ -> Optional.empty());
+  }
+
+  @Override
+  public SessionJournal.Store sessions() {
+    var records = new ClusterTextRecordStore(node, "iscsi-sessions");
+    return new SessionJournal.Store() {
+      @Override
+      public Optional<String> read(String target) throws IOException {
+        return Await.response(records.read(target), "reading the sessions of " + target)
+            .map(ClusterTextRecord::text);
+      }
+
+      @Override
+      public void update(String target, UnaryOperator<Optional<String>> change) throws IOException {
+        records.update(target, "recording the sessions of " + target, change::apply);
+      }
+
+      @Override
+      public long head() {
+        return node.standing().incarnation();
+      }
+
+      @Override
+      public boolean isGone(long head) {
+        return node.standing().isGone(head);
+      }
+    };
   }
 
   private SingleWriterRecord numbersOf(String target) {

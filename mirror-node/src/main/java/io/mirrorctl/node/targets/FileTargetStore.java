@@ -17,7 +17,9 @@ import java.nio.file.Path;
 import java.nio.file.attribute.PosixFilePermissions;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Optional;
 import java.util.UUID;
+import java.util.function.UnaryOperator;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -31,6 +33,7 @@ final class FileTargetStore implements TargetStore {
   private static final String NUMBERS_SUFFIX = ".numbers";
 
   private final Path directory;
+  private final SessionFiles sessions = new SessionFiles();
 
   /** The lock on the directory, or null until the directory exists and is first used. */
   private @Nullable LockFile lock;
@@ -104,6 +107,62 @@ final class FileTargetStore implements TargetStore {
   public void remove(String name) throws IOException {
     stateFile(file(name)).delete();
     stateFile(numbersFile(name)).delete();
+    sessions.erase(name);
+  }
+
+  @Override
+  public SessionJournal.Store sessions() {
+    return sessions;
+  }
+
+  /** The lists of sessions. A standalone node is the only head in all its incarnations. */
+  private final class SessionFiles implements SessionJournal.Store {
+    private boolean closed;
+
+    @Override
+    public synchronized Optional<String> read(String target) throws IOException {
+      return listOf(target).read();
+    }
+
+    @Override
+    public synchronized void update(String target, UnaryOperator<Optional<String>> change)
+        throws IOException {
+      if (closed) {
+        return; // Another process may own the files by now.
+      }
+      Optional<String> current = read(target);
+      Optional<String> next = change.apply(current);
+      if (next.equals(current)) {
+        return;
+      }
+      if (next.isPresent()) {
+        listOf(target).write(next.get());
+      } else {
+        listOf(target).delete();
+      }
+    }
+
+    private StateFile listOf(String target) {
+      return new StateFile(directory.resolve(target + ".sessions"), FailurePolicy.RESERVE_SPACE);
+    }
+
+    synchronized void erase(String target) throws IOException {
+      listOf(target).erase();
+    }
+
+    synchronized void close() {
+      closed = true;
+    }
+
+    @Override
+    public long head() {
+      return 0;
+    }
+
+    @Override
+    public boolean isGone(long head) {
+      return false;
+    }
   }
 
   @Override
@@ -175,6 +234,7 @@ final class FileTargetStore implements TargetStore {
 
   @Override
   public void close() throws IOException {
+    sessions.close();
     if (lock != null) {
       lock.close();
       lock = null;

@@ -104,8 +104,40 @@ public final class NodeTargetManager implements Closeable {
     this.arrays = arrays;
     this.env = env;
     this.registry = registry;
-    this.operations = new TargetOperations(registry, changeLock);
+    this.operations = new TargetOperations(registry, changeLock, env.random());
     this.logins = new TargetLoginHandler(registry, listener, env);
+  }
+
+  /** Replaces the default policy, which requires CHAP. Call it before the portals open. */
+  public void setChapPolicy(ChapPolicy policy) {
+    registry.setChapPolicy(policy);
+  }
+
+  /**
+   * Returns the initiators that may log in to the target of an array's LUN, and whose latest
+   * session with it has not ended with a logout. The node must be standalone.
+   */
+  public List<String> initiatorsWithoutLogout(UUID array) throws IOException {
+    ServedTargets local = registry.requireFailoverTargets();
+    return initiatorsWithoutLogout(local.records(), local.store(), array);
+  }
+
+  /** Works like {@link #initiatorsWithoutLogout(UUID)} for the targets of a cluster. */
+  public static List<String> initiatorsWithoutLogout(ClusterTargetStore store, UUID array)
+      throws IOException {
+    return initiatorsWithoutLogout(store.read(), store, array);
+  }
+
+  private static List<String> initiatorsWithoutLogout(
+      List<TargetRecord> targets, TargetStore store, UUID array) throws IOException {
+    for (TargetRecord target : targets) {
+      if (target.lun(array).isPresent()) {
+        return SessionJournal.unfinished(store.sessions(), target.name()).stream()
+            .filter(initiator -> target.entryFor(initiator).isPresent())
+            .toList();
+      }
+    }
+    return List.of();
   }
 
   /** Returns the current state of the targets. */

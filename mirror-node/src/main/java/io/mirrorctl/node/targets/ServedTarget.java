@@ -13,6 +13,7 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
@@ -29,6 +30,7 @@ final class ServedTarget {
 
   private final ScsiTarget scsi;
   private final @Nullable BooleanSupplier isAuthoritative;
+  private final SessionJournal journal;
   private final Env env;
   private final List<Session> sessions = new CopyOnWriteArrayList<>();
 
@@ -46,7 +48,12 @@ final class ServedTarget {
    * @param isAuthoritative see {@link ServedTargets}
    */
   ServedTarget(
-      TargetRecord record, ScsiTarget scsi, @Nullable BooleanSupplier isAuthoritative, Env env) {
+      TargetRecord record,
+      ScsiTarget scsi,
+      @Nullable BooleanSupplier isAuthoritative,
+      SessionJournal journal,
+      Env env) {
+    this.journal = journal;
     this.record = record;
     this.isAuthoritative = isAuthoritative;
     this.scsi = scsi;
@@ -155,17 +162,21 @@ final class ServedTarget {
    */
   Optional<Nexus> connect(InitiatorPort initiator, int group, Runnable terminate) {
     var session = new Session(scsi.connect(initiator, group), env.wallClock().instant(), terminate);
+    if (!admit(session)) {
+      session.nexus.close();
+      return Optional.empty();
+    }
+    journal.onLogin(initiator.name());
+    return Optional.of(session);
+  }
+
+  private boolean admit(Session session) {
     lock.lock();
     try {
-      if (!loginsDisabled && isAllowed(session)) {
-        sessions.add(session);
-        return Optional.of(session);
-      }
+      return !loginsDisabled && isAllowed(session) && sessions.add(session);
     } finally {
       lock.unlock();
     }
-    session.nexus.close();
-    return Optional.empty();
   }
 
   /**
@@ -190,6 +201,7 @@ final class ServedTarget {
     private final Nexus nexus;
     private final Instant since;
     private final Runnable terminate;
+    private final AtomicBoolean endRecorded = new AtomicBoolean();
 
     private Session(Nexus nexus, Instant since, Runnable terminate) {
       this.nexus = nexus;
@@ -231,6 +243,10 @@ final class ServedTarget {
 
     @Override
     public void releaseVolatileState() throws InterruptedException {
+      // Only a logout calls this method.
+      if (!endRecorded.getAndSet(true)) {
+        journal.onLogout(initiator().name());
+      }
       nexus.releaseVolatileState();
     }
 
@@ -241,6 +257,9 @@ final class ServedTarget {
       } finally {
         // The session is unregistered even after an error such as running out of memory.
         unregister();
+        if (!endRecorded.getAndSet(true)) {
+          journal.onLoss(initiator().name());
+        }
       }
     }
 

@@ -148,7 +148,11 @@ final class ServedTargets {
   void add(TargetRecord record) throws IOException {
     var target =
         new ServedTarget(
-            record, unitFactory.newTarget(record.name()), authoritative, unitFactory.env());
+            record,
+            unitFactory.newTarget(record.name()),
+            authoritative,
+            new SessionJournal(record.name(), store().sessions(), unitFactory.env()),
+            unitFactory.env());
     try {
       for (TargetRecord.Lun lun : record.luns()) {
         target.scsi().map(lun.number(), open(record, lun).logical());

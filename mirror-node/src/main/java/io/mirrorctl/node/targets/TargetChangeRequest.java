@@ -297,7 +297,10 @@ public sealed interface TargetChangeRequest
               + " secret of both");
     }
 
-    /** Creates a request that allows the initiator to log in without authentication. */
+    /**
+     * Creates a request without credentials. The initiator needs the secret that {@code mirrorctl
+     * target allow} generates, unless the node has turned authentication off for iSCSI.
+     */
     public Allow(String target, String initiator) {
       this(target, initiator, Optional.empty(), Optional.empty());
     }

@@ -100,6 +100,13 @@ final class TargetLoginHandler implements IscsiTargetLookup {
     if (entry.isEmpty()) {
       return Optional.empty();
     }
+    if (registry.chapPolicy().locksOut(entry.get())) {
+      refusals.report(
+          initiator,
+          "cannot log in to %1$s without a CHAP secret; to generate one, run: mirrorctl target allow %1$s %2$s"
+              .formatted(target.name(), ShellQuoter.quote(entry.get().name())));
+      return Optional.empty();
+    }
     try {
       return Optional.of(
           new Offer(

@@ -11,6 +11,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
+import java.util.random.RandomGenerator;
 import java.util.stream.Stream;
 
 /**
@@ -25,13 +26,15 @@ public final class TargetOperations {
   private final TargetRegistry registry;
 
   private final ReentrantLock changeLock;
+  private final RandomGenerator random;
 
   /**
    * Creates the operations for a node's targets.
    *
    * @param changeLock the lock that a thread holds while it changes what this node serves
    */
-  TargetOperations(TargetRegistry registry, ReentrantLock changeLock) {
+  TargetOperations(TargetRegistry registry, ReentrantLock changeLock, RandomGenerator random) {
+    this.random = random;
     this.registry = registry;
 
     this.changeLock = changeLock;
@@ -225,21 +228,79 @@ public final class TargetOperations {
     return "%s is no longer a LUN of %s".formatted(lun.array(), record.name());
   }
 
-  private static String allow(
-      ServedTargets served, ServedTarget target, TargetChangeRequest.Allow request)
+  private String allow(ServedTargets served, ServedTarget target, TargetChangeRequest.Allow request)
       throws IOException {
-    TargetRecord.Initiator entry = TargetRecord.Initiator.of(request);
+    TargetRecord.Initiator entry =
+        target.record().keepingSecret(TargetRecord.Initiator.of(request));
+    if (registry.chapPolicy().locksOut(entry)) {
+      entry = registry.chapPolicy().generate(entry.name(), random);
+    }
     var _ = ChapSecretReader.of(entry);
     TargetRecord updated = target.record().with(entry);
     replace(served, target, updated);
-    return "%s may log in to %s%s%s"
+    return "%s may log in to %s%s%s%s"
         .formatted(
             isAny(entry.name()) ? "any initiator" : entry.name(),
             updated.name(),
             entry.chap().map(proof -> " as " + proof.user()).orElse(""),
             served.portalSet().isPresent()
                 ? ""
-                : ", once this node has a portal: start it with --iscsi ADDR");
+                : ", once this node has a portal: start it with --iscsi ADDR",
+            entry.generated().map(secret -> "\n" + secret.settings()).orElse(""));
+  }
+
+  /**
+   * Returns the generated secret of an initiator, on any node.
+   *
+   * @param replace whether to generate a new secret first, which only a node that serves the target
+   *     can do. Existing sessions continue
+   */
+  public GeneratedSecret secret(String name, String initiator, boolean replace) throws IOException {
+    if (replace) {
+      BooleanSupplier isMultiHead =
+          () -> registry.inCluster(name).filter(TargetRecord::hasMode).isPresent();
+      var _ =
+          runExclusively(
+              isMultiHead, () -> replaceSecret(isMultiHead.getAsBoolean(), name, initiator));
+    }
+    TargetRecord target =
+        registry.all().stream()
+            .filter(one -> one.name().equals(name))
+            .findFirst()
+            .orElseThrow(() ->
+                refused("no target %s; mirrorctl target list shows the targets".formatted(name)));
+    TargetRecord.Initiator entry = requireEntry(target, initiator);
+    return entry
+        .generated()
+        .orElseThrow(() ->
+            refused(
+                entry.chap().isPresent()
+                    ? "the secret of %s was not generated; it is in %s"
+                        .formatted(initiator, entry.chap().get().secretFile())
+                    : "%s has no secret; to generate one, add --new".formatted(initiator)));
+  }
+
+  private String replaceSecret(boolean isMultiHead, String name, String initiator)
+      throws IOException {
+    ServedTargets served =
+        isMultiHead
+            ? registry.requireMultiHeadService().served()
+            : registry.requireFailoverTargets();
+    ServedTarget target = find(served, name);
+    var _ = requireEntry(target.record(), initiator);
+    replace(
+        served, target, target.record().with(registry.chapPolicy().generate(initiator, random)));
+    return name;
+  }
+
+  private static TargetRecord.Initiator requireEntry(TargetRecord target, String initiator)
+      throws CommandException {
+    return target
+        .entry(initiator)
+        .orElseThrow(() ->
+            refused(
+                "%s has no entry for %s; mirrorctl target list shows the entries"
+                    .formatted(target.name(), initiator)));
   }
 
   /**
@@ -264,7 +325,10 @@ public final class TargetOperations {
     Optional<TargetRecord> multiHead = registry.localRecord(name).filter(TargetRecord::hasMode);
     if (multiHead.isEmpty()) {
       var _ = runLocked(() -> allowOnly(registry.requireFailoverTargets(), name, entries));
-    } else if (!multiHead.get().initiators().equals(entries)) {
+    } else if (!multiHead.get().initiators().stream()
+        .map(TargetRecord.Initiator::withoutGenerated)
+        .toList()
+        .equals(entries)) {
       // If nothing changes, there is no need to wait for other nodes.
       var _ =
           runExclusively(
@@ -283,7 +347,10 @@ public final class TargetOperations {
         var _ = ChapSecretReader.of(entry);
       }
     }
-    TargetRecord updated = target.record().withInitiators(entries);
+    TargetRecord updated =
+        target
+            .record()
+            .withInitiators(entries.stream().map(target.record()::keepingSecret).toList());
     if (!updated.equals(target.record())) {
       replace(served, target, updated);
     }

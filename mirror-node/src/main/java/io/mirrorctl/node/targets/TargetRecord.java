@@ -132,11 +132,34 @@ public record TargetRecord(
    * An initiator that may log in.
    *
    * @param name the name of the initiator, or {@link TargetChangeRequest#ANY}
+   * @param generated the credentials that apply without {@code chap}; omitted from the JSON if
+   *     empty, because release 0.6 rejects the key
    */
   public record Initiator(
-      String name, Optional<ChapCredential> chap, Optional<ChapCredential> mutual) {
+      String name,
+      Optional<ChapCredential> chap,
+      Optional<ChapCredential> mutual,
+      @JsonInclude(JsonInclude.Include.NON_ABSENT) Optional<GeneratedSecret> generated) {
     public Initiator {
       name = TargetChangeRequest.initiatorName(name);
+    }
+
+    /** Creates an entry without a generated secret. */
+    public Initiator(String name, Optional<ChapCredential> chap, Optional<ChapCredential> mutual) {
+      this(name, chap, mutual, Optional.empty());
+    }
+
+    boolean hasSecret() {
+      return chap.isPresent() || generated.isPresent();
+    }
+
+    /** Returns the part of this entry that a configuration file can express. */
+    Initiator withoutGenerated() {
+      return new Initiator(name, chap, mutual);
+    }
+
+    static Initiator of(String name, GeneratedSecret secret) {
+      return new Initiator(name, Optional.empty(), Optional.empty(), Optional.of(secret));
     }
 
     /** Returns the initiator entry that the given allow request adds to a target. */
@@ -221,6 +244,11 @@ public record TargetRecord(
   /** Returns the initiator entry with exactly the given name, if any. */
   Optional<Initiator> entry(String initiator) {
     return initiators.stream().filter(one -> one.name().equals(initiator)).findFirst();
+  }
+
+  /** Returns an entry as it replaces the present one, whose generated secret it may keep. */
+  Initiator keepingSecret(Initiator wanted) {
+    return entry(wanted.name()).filter(old -> old.withoutGenerated().equals(wanted)).orElse(wanted);
   }
 
   TargetRecord with(Lun lun) {

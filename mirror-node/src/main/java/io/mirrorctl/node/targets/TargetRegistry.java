@@ -61,6 +61,8 @@ public final class TargetRegistry {
   /** The WWIDs that the cluster has stored for its LUNs, by array. */
   private volatile Map<UUID, Long> identities = Map.of();
 
+  private volatile ChapPolicy chapPolicy = ChapPolicy.DEFAULT;
+
   /**
    * A description of how an array is used as a LUN.
    *
@@ -126,6 +128,14 @@ public final class TargetRegistry {
 
   void setIdentities(Map<UUID, Long> stored) {
     identities = stored;
+  }
+
+  void setChapPolicy(ChapPolicy policy) {
+    chapPolicy = policy;
+  }
+
+  ChapPolicy chapPolicy() {
+    return chapPolicy;
   }
 
   // Targets that this node serves
@@ -332,7 +342,8 @@ public final class TargetRegistry {
 
   private TargetStatus status(
       TargetRecord target, List<String> heads, List<TargetStatus.Session> sessions) {
-    return TargetStatus.of(target, isClustered, heads, sessions, arrays, this::unit, identities);
+    return TargetStatus.of(
+        target, isClustered, heads, sessions, arrays, this::unit, identities, chapPolicy);
   }
 
   /** Returns the node that serves the failover targets, if there is one. */

@@ -48,7 +48,8 @@ public record TargetStatus(
       List<Session> sessions,
       BackingArrayProvider arrays,
       Function<UUID, Optional<LogicalUnitFactory.Unit>> units,
-      Map<UUID, Long> identities) {
+      Map<UUID, Long> identities,
+      ChapPolicy chap) {
     return new TargetStatus(
         target.name(),
         target
@@ -61,7 +62,7 @@ public record TargetStatus(
         target.luns().stream()
             .map(lun -> of(lun, target.needsWriteOrdering(), arrays, units, identities))
             .toList(),
-        target.initiators().stream().map(TargetStatus::of).toList(),
+        target.initiators().stream().map(one -> of(one, chap)).toList(),
         sessions);
   }
 
@@ -120,10 +121,9 @@ public record TargetStatus(
         : isForeign ? OfLun.FOREIGN.word() : OfLun.READY.word();
   }
 
-  private static Allowed of(TargetRecord.Initiator one) {
-    return new Allowed(
-        one.name(),
-        one.mutual().isPresent() ? "mutual" : one.chap().isPresent() ? "one-way" : "none");
+  private static Allowed of(TargetRecord.Initiator one, ChapPolicy chap) {
+    String method = one.mutual().isPresent() ? "mutual" : one.hasSecret() ? "one-way" : "none";
+    return new Allowed(one.name(), chap.locksOut(one) ? "missing" : method);
   }
 
   /**
@@ -152,7 +152,8 @@ public record TargetStatus(
    *
    * @param name the name of the initiator, or {@code any}
    * @param chap {@code none}; {@code one-way} if the initiator must authenticate; or {@code mutual}
-   *     if the target also authenticates
+   *     if the target also authenticates; {@code missing} if the initiator cannot log in, because
+   *     it has no secret
    */
   public record Allowed(String name, String chap) {}
 

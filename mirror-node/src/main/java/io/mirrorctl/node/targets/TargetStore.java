@@ -25,7 +25,7 @@ interface TargetStore extends Closeable {
    */
   void put(TargetRecord target) throws IOException;
 
-  /** Removes a target, together with the list of LUN numbers that the target used earlier. */
+  /** Removes a target, together with its lists of former LUN numbers and of sessions. */
   void remove(String name) throws IOException;
 
   /** Returns the LUN numbers that the target used earlier for arrays that are now unmapped. */
@@ -58,6 +58,9 @@ interface TargetStore extends Closeable {
    * #lastLabelSequence(UUID)}.
    */
   default void lastLabelSequence(UUID array, long number) throws IOException {}
+
+  /** Returns the storage for the lists of sessions, which any thread may use. */
+  SessionJournal.Store sessions();
 
   /** Removes the array's LUN record, including any reservations. */
   void removeLun(UUID array) throws IOException;

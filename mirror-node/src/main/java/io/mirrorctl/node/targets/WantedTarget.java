@@ -7,7 +7,6 @@ import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
-import java.util.Set;
 
 /**
  * A target as defined in the node's configuration, with all its LUNs and initiators.
@@ -82,7 +81,9 @@ public record WantedTarget(
         && mode.equals(target.mode())
         && luns.size() == target.luns().size()
         && target.luns().stream().allMatch(lun -> luns.stream().anyMatch(lun::matches))
-        && Set.copyOf(target.initiators())
+        && target.initiators().stream()
+            .map(TargetRecord.Initiator::withoutGenerated)
+            .collect(toSet())
             .equals(initiators.stream().map(TargetRecord.Initiator::of).collect(toSet()));
   }
 }

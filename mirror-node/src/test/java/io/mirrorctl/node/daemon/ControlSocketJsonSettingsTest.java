@@ -55,6 +55,7 @@ class ControlSocketJsonSettingsTest {
         .containsEntry("failover", IscsiRequests.Failover.class)
         .containsEntry("failback", IscsiRequests.Failback.class)
         .containsEntry("prefer", IscsiRequests.Prefer.class)
+        .containsEntry("chap-secret", IscsiRequests.ChapSecret.class)
         .containsEntry("renew-lun", IscsiRequests.RenewLun.class)
         .containsEntry("forget-head", IscsiRequests.ForgetHead.class)
         .containsEntry("nbd-addresses", MonitoringRequests.NbdAddresses.class)

@@ -105,6 +105,11 @@ class NodeTargetManagerTest extends SingleNodeFixture {
     }
 
     @Override
+    public SessionJournal.Store sessions() {
+      return files.sessions();
+    }
+
+    @Override
     public void removeLun(UUID array) throws IOException {
       files.removeLun(array);
     }

@@ -16,10 +16,12 @@ import io.mirrorctl.scsi.protocol.InitiatorPort;
 import io.mirrorctl.scsi.state.LunRecordAccessor;
 import io.mirrorctl.scsi.state.NoOpLunStore;
 import java.io.IOException;
+import java.nio.file.Path;
 import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
 
 class ServedTargetTest {
   private static final String NAME = "iqn.2026-01.test:disks";
@@ -28,7 +30,7 @@ class ServedTargetTest {
    * Otherwise, the target could never be deleted, and its node would wait forever when it stops.
    */
   @Test
-  void aSessionIsRemovedHoweverItEnded() throws IOException {
+  void aSessionIsRemovedHoweverItEnded(@TempDir Path directory) throws IOException {
     var heads =
         new TwoHeads(AccessState.NON_OPTIMIZED) {
           @Override
@@ -45,7 +47,8 @@ class ServedTargetTest {
     var everybody =
         new TargetRecord.Initiator(TargetChangeRequest.ANY, Optional.empty(), Optional.empty());
     var record = new TargetRecord(NAME, Optional.empty(), List.of(), List.of(everybody));
-    var target = new ServedTarget(record, scsi, null, Env.system());
+    var journal = new SessionJournal(NAME, new FileTargetStore(directory).sessions(), Env.system());
+    var target = new ServedTarget(record, scsi, null, journal, Env.system());
     var host = new InitiatorPort("iqn.2026-01.test:host", 1);
     Nexus session = target.connect(host, 1, () -> {}).orElseThrow();
     ScsiCommand _ = session.accept(0, new byte[6]);
@@ -53,5 +56,6 @@ class ServedTargetTest {
 
     assertThat(session.onNexusLoss()).isCompletedExceptionally();
     assertThat(target.tryDisableLogins()).isTrue();
+    journal.onLogout(host.name()); // Waits until the journal no longer uses the directory.
   }
 }

@@ -32,7 +32,12 @@ class TargetLoginHandlerTest extends SingleNodeFixture {
                   DISKS,
                   1,
                   List.of(new IscsiTargetLookup.PortalAddress("10.0.0.7:3260", 1)),
-                  Optional.empty()));
+                  Optional.of(
+                      new IscsiTargetLookup.Chap(
+                          new IscsiTargetLookup.Credentials(
+                              "mirrorctl",
+                              targets.operations().secret(DISKS, HOST, false).secret()),
+                          Optional.empty()))));
       assertThat(targets.logins().offersFor(HOST + "2")).isEmpty();
       assertThat(targets.logins().offersFor("nonsense")).isEmpty();
 

@@ -30,13 +30,15 @@ import picocli.CommandLine.Parameters;
           + " that require the mount, detaches the volume, saves its data in a new snapshot, writes"
           + " the old data, and starts everything again. The volume keeps its UUID, its failover and"
           + " LUN settings, and its later snapshots.",
-      "A volume that another client uses or has reserved is refused with exit status 4. Disconnected"
-          + " iSCSI initiators and third-party NBD clients cannot be detected, so stop them first.",
+      "A volume that another client uses or has reserved is refused with exit status 4, and so is a"
+          + " LUN whose initiator has not logged out. Disconnected third-party NBD clients cannot be"
+          + " detected, so stop them first.",
       "If a crash interrupts the writing, the volume refuses all clients until you repeat the"
           + " command, or roll back to another snapshot."
     },
     customSynopsis = {
       "mirrorctl rollback VOLUME@NAME [--force | --dry-run] [--no-undo]",
+      "                                      [--initiators-stopped]",
       "       mirrorctl rollback VOLUME --reattach",
       "       mirrorctl rollback VOLUME --accept-incomplete [--force | --dry-run]"
     },
@@ -59,6 +61,13 @@ public final class RollbackCommand extends NodeSubcommand {
           "Do not save the present data, for example because it is damaged or the pools are full."
               + " The whole volume is then compared with the snapshot.")
   private boolean noUndo;
+
+  @Option(
+      names = "--initiators-stopped",
+      description =
+          "Confirm that the iSCSI initiators that did not log out have been shut down or restarted."
+              + " One that returns with cached data corrupts the volume.")
+  private boolean initiatorsStopped;
 
   @Option(
       names = "--reattach",
@@ -103,12 +112,15 @@ public final class RollbackCommand extends NodeSubcommand {
       AttachmentSuspension.Effects effects = suspension.effects();
       Optional<String> detaching =
           Optional.of(HostName.local()).filter(_ -> effects.detaches() || effects.failover());
-      VolumeRollback.Plan plan = send(console, new VolumeRollback.Check(name, noUndo, detaching));
+      VolumeRollback.Plan plan =
+          send(console, new VolumeRollback.Check(name, noUndo, detaching, initiatorsStopped));
       if (!force || dryRun.isGiven()) {
         console.print(RollbackFormatter.plan(volume, plan, effects));
         console.note(
-            "nothing was changed; to confirm, run %s%s",
-            RollbackFormatter.command(target), noUndo ? " --no-undo" : "");
+            "nothing was changed; to confirm, run %s%s%s",
+            RollbackFormatter.command(target),
+            noUndo ? " --no-undo" : "",
+            initiatorsStopped ? " --initiators-stopped" : "");
         return dryRun.isGiven() ? ExitCode.DONE : ExitCode.PROTECTED;
       }
       RollbackFormatter.warnings(volume, plan).forEach(warning -> console.note("%s", warning));
@@ -146,7 +158,7 @@ public final class RollbackCommand extends NodeSubcommand {
     try (ConsoleProgressBar bar = console.progress(Env.system())) {
       return node()
           .call(
-              new VolumeRollback.Run(name, noUndo),
+              new VolumeRollback.Run(name, noUndo, initiatorsStopped),
               VolumeRollback.Progress.class,
               now ->
                   bar.update(

@@ -53,7 +53,7 @@ final class RollbackFormatter {
   static List<String> warnings(String volume, VolumeRollback.Plan plan) {
     List<String> warnings = new ArrayList<>();
     warnings.add(
-        "disconnected iSCSI initiators and third-party NBD clients cannot be detected; stop any that have used %s, because their caches would corrupt it"
+        "disconnected third-party NBD clients cannot be detected; stop any that have used %s, because their caches would corrupt it"
             .formatted(volume));
     if (!plan.luns().isEmpty()) {
       warnings.add(

@@ -3,9 +3,11 @@ package io.mirrorctl.cli.command.iscsi;
 import io.mirrorctl.cli.command.base.NodeRequestCommandGroup;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.command.base.SizeConverters;
+import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.targets.GeneratedSecret;
 import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
 import io.mirrorctl.node.targets.TargetChangeRequest;
 import io.mirrorctl.node.targets.TargetRecord;
@@ -32,6 +34,7 @@ import picocli.CommandLine.Parameters;
       TargetCommand.MapLun.class,
       TargetCommand.UnmapLun.class,
       TargetCommand.Allow.class,
+      TargetCommand.Secret.class,
       TargetCommand.Deny.class,
       TargetCommand.Delete.class,
       TargetCommand.ListAll.class
@@ -237,21 +240,25 @@ public final class TargetCommand extends NodeRequestCommandGroup {
 
   @Command(
       name = "allow",
-      description =
-          "Allow an initiator to log in to a target. Replaces earlier settings for this initiator.")
+      description = {
+        "Allow an initiator to log in to a target. Replaces earlier settings for this initiator.",
+        "Without --chap-user, the command generates a CHAP secret, stores it for all nodes, and"
+            + " prints it with the initiator's settings. Repeating the command keeps that secret. A"
+            + " node with --insecure iscsi generates none."
+      })
   public static final class Allow extends Change {
     @Parameters(
         index = "1",
         paramLabel = "INITIATOR",
         description =
             "The initiator's name, as in /etc/iscsi/initiatorname.iscsi on Linux. Use the"
-                + " word any to allow every initiator that can reach the node.")
+                + " word any to allow every initiator that knows the secret.")
     private String initiator;
 
     @Option(
         names = "--chap-user",
         paramLabel = "U",
-        description = "Require the initiator to authenticate with CHAP as this user.")
+        description = "Use this CHAP user and your own secret instead of generated ones.")
     private Optional<String> user;
 
     @Option(
@@ -293,6 +300,41 @@ public final class TargetCommand extends NodeRequestCommandGroup {
       return user.map(name ->
           new TargetRecord.ChapCredential(
               name, file.orElseThrow().toAbsolutePath().normalize().toString()));
+    }
+  }
+
+  @Command(
+      name = "secret",
+      description = "Print the CHAP secret that was generated for an initiator.")
+  static final class Secret extends NodeSubcommand {
+    @Parameters(index = "0", paramLabel = "IQN", description = "The target's name.")
+    private String target = "";
+
+    @Parameters(
+        index = "1",
+        paramLabel = "INITIATOR",
+        description = "The initiator's name, or the word any.")
+    private String initiator = "";
+
+    @Option(
+        names = "--new",
+        description =
+            "Generate a new secret, which replaces the initiator's CHAP settings. Its sessions"
+                + " continue, but its next login needs the new secret.")
+    private boolean replace;
+
+    @Override
+    protected ExitCode run(Console console) throws IOException, InterruptedException {
+      GeneratedSecret chap =
+          send(
+              console, parseArgument(() -> new NodeRequest.ChapSecret(target, initiator, replace)));
+      console.print(
+          CommandOutputReport.builder()
+              .data("chapUser", chap.user())
+              .data("secret", chap.secret())
+              .line(chap.secret())
+              .build());
+      return ExitCode.DONE;
     }
   }
 

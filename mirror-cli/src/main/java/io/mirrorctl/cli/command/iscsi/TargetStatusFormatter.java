@@ -175,7 +175,9 @@ public final class TargetStatusFormatter {
         .formatted(
             allowed.name().equals("any") ? "any initiator" : allowed.name(),
             switch (allowed.chap()) {
-              case "none" -> "";
+              case "none" -> ", without authentication";
+              case "missing" ->
+                  ", but it cannot log in until mirrorctl target allow generates its secret";
               case "mutual" -> ", with CHAP both ways";
               default -> ", with CHAP";
             });

@@ -11,6 +11,7 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.iscsi.PlainInitiator;
+import io.mirrorctl.iscsi.TestChap;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
 import io.mirrorctl.nbd.SharedAccess;
 import io.mirrorctl.nbd.client.FailoverClient;
@@ -187,7 +188,14 @@ class DeleteInUseTest {
     UUID array = MdUuid.parse(serving.detail("db").uuid());
     deleting.run(0, "target", "create", PlainInitiator.TARGET);
     deleting.run(0, "target", "map", PlainInitiator.TARGET, "db");
-    deleting.run(0, "target", "allow", PlainInitiator.TARGET, TargetChangeRequest.ANY);
+    deleting.run(
+        0,
+        "target",
+        "allow",
+        PlainInitiator.TARGET,
+        TargetChangeRequest.ANY,
+        TestChap.USER_OPTION,
+        TestChap.secretOption());
     serving.run(4, "delete", "db", "--force");
     try (var initiator =
         PlainInitiator.loginWithRetries(deleting.node().iscsiAddresses().getFirst())) {

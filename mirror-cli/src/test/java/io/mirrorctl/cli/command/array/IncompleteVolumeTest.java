@@ -8,6 +8,7 @@ import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.array.IncompleteArrayException;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.iscsi.PlainInitiator;
+import io.mirrorctl.iscsi.TestChap;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.daemon.Problem;
@@ -64,7 +65,14 @@ class IncompleteVolumeTest {
         .hasMessageContaining("rollback");
     host.run(0, "target", "create", PlainInitiator.TARGET);
     host.run(0, "target", "map", PlainInitiator.TARGET, "db");
-    host.run(0, "target", "allow", PlainInitiator.TARGET, TargetChangeRequest.ANY);
+    host.run(
+        0,
+        "target",
+        "allow",
+        PlainInitiator.TARGET,
+        TargetChangeRequest.ANY,
+        TestChap.USER_OPTION,
+        TestChap.secretOption());
     try (var initiator = PlainInitiator.loginWithRetries(host.node().iscsiAddresses().getFirst())) {
       assertThatThrownBy(() -> initiator.read(0)).hasMessageContaining("sense 2");
       assertThatThrownBy(() -> initiator.write(0, 9)).hasMessageContaining("sense 2");

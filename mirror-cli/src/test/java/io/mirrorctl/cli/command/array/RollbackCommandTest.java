@@ -6,6 +6,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.cli.command.Cli;
 import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.iscsi.PlainInitiator;
+import io.mirrorctl.iscsi.TestChap;
 import io.mirrorctl.node.daemon.ControlSocketJsonSettings;
 import io.mirrorctl.node.host.ExternalProgramRunner;
 import io.mirrorctl.node.targets.TargetChangeRequest;
@@ -28,7 +29,14 @@ class RollbackCommandTest {
       host.run(0, "create", "db", "--size=4M", "h1:a", "h1:b");
       host.run(0, "target", "create", PlainInitiator.TARGET);
       host.run(0, "target", "map", PlainInitiator.TARGET, "db");
-      host.run(0, "target", "allow", PlainInitiator.TARGET, TargetChangeRequest.ANY);
+      host.run(
+          0,
+          "target",
+          "allow",
+          PlainInitiator.TARGET,
+          TargetChangeRequest.ANY,
+          TestChap.USER_OPTION,
+          TestChap.secretOption());
       String identity = identity(host);
       try (var initiator = login(host)) {
         initiator.write(3, 'a');
@@ -36,6 +44,7 @@ class RollbackCommandTest {
         initiator.write(3, 'b');
         host.run(4, "rollback", "db@old", "--force");
         assertThat(initiator.read(3)).isEqualTo('b');
+        initiator.logOut();
       }
       awaitUnused(host);
       JsonNode plan = json(host.run(4, "rollback", "db@old", "--json"));
@@ -75,8 +84,7 @@ class RollbackCommandTest {
   /** Returns the LUN's device identification page, which has the WWID in binary form. */
   private static String identity(VolumeHosts.Host host) throws IOException {
     HostPrerequisites.requirePrograms("iscsi-inq");
-    String url =
-        "iscsi://%s/%s/0".formatted(host.node().iscsiAddresses().getFirst(), PlainInitiator.TARGET);
+    String url = TestChap.url(host.node().iscsiAddresses().getFirst(), PlainInitiator.TARGET);
     return ExternalProgramRunner.query("sh", "-c", "iscsi-inq -e 1 -c 131 \"$0\" | cat -v", url)
         .output();
   }
@@ -84,6 +92,7 @@ class RollbackCommandTest {
   private static void assertData(VolumeHosts.Host host, char expected) throws Exception {
     try (var initiator = login(host)) {
       assertThat(initiator.read(3)).isEqualTo(expected);
+      initiator.logOut();
     }
     awaitUnused(host);
   }

@@ -9,6 +9,7 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.iscsi.PlainInitiator;
+import io.mirrorctl.iscsi.TestChap;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
 import io.mirrorctl.nbd.SharedAccess;
 import io.mirrorctl.nbd.client.FailoverClient;
@@ -131,11 +132,19 @@ class RollbackInUseTest {
   void aLunServesNobodyDuringItsRollbackAndKeepsItsRegistrations() throws Exception {
     serving.run(0, "target", "create", PlainInitiator.TARGET);
     serving.run(0, "target", "map", PlainInitiator.TARGET, "db");
-    serving.run(0, "target", "allow", PlainInitiator.TARGET, TargetChangeRequest.ANY);
+    serving.run(
+        0,
+        "target",
+        "allow",
+        PlainInitiator.TARGET,
+        TargetChangeRequest.ANY,
+        TestChap.USER_OPTION,
+        TestChap.secretOption());
     try (PlainInitiator initiator = login()) {
       initiator.register(5);
       initiator.write(3, 'x');
       assertRefused();
+      initiator.logOut();
     }
     eventually(() -> assertThat(rolling.node().execute(check("h2")).luns()).hasSize(1));
 

@@ -268,6 +268,8 @@ public final class NodeRequestDispatcher {
           new Outcome(iscsi.targets().operations().headOperations().failBack());
       case NodeRequest.Prefer r ->
           new Outcome(iscsi.targets().operations().headOperations().prefer(r.array(), r.node()));
+      case NodeRequest.ChapSecret r ->
+          iscsi.targets().operations().secret(r.target(), r.initiator(), r.replace());
       case NodeRequest.RenewLun r -> new Outcome(iscsi.targets().operations().renew(r.array()));
       case NodeRequest.ForgetHead r ->
           new Outcome(new NodeRemovalCommands(connected(), iscsi.targets()).forget(r.node()));

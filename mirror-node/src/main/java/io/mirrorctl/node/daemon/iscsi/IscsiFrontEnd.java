@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon.iscsi;
 
 import com.google.common.base.Joiner;
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.ha.ForwardedCommandWait;
 import io.mirrorctl.iscsi.IscsiServer.TargetTraffic;
@@ -10,6 +11,7 @@ import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.answer.TerminalTextEscaper;
 import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.daemon.Insecure;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.TargetConfig;
@@ -19,6 +21,8 @@ import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.events.NodeEventFactory;
 import io.mirrorctl.node.daemon.nbd.LunNbdWriteGuard;
+import io.mirrorctl.node.targets.ChapPolicy;
+import io.mirrorctl.node.targets.ClusterTargetStore;
 import io.mirrorctl.node.targets.NodeTargetManager;
 import io.mirrorctl.node.targets.NodeTargetManager.LoginListener;
 import io.mirrorctl.node.targets.TargetChangeRequest;
@@ -64,6 +68,7 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
       RunningArrayRegistry arrays,
       LunNbdWriteGuard writeGuard,
       Optional<ClusterMembership> membership,
+      Await.Task<List<String>> earlierNodes,
       EventFeed events,
       Env env) {
     this.name = node.name();
@@ -80,6 +85,8 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
             : config
                 .directory()
                 .map(directory -> new NodeTargetManager(name, directory, luns, logins, env));
+    var chap = new ChapPolicy(node.insecure().contains(Insecure.ISCSI), earlierNodes);
+    targets.ifPresent(all -> all.setChapPolicy(chap));
     this.targetWatcher =
         targets.filter(_ -> membership.isPresent()).map(all -> new ClusterTargetWatcher(all, env));
     this.portals =
@@ -271,6 +278,20 @@ public final class IscsiFrontEnd implements ProtocolFrontEnd {
   /** Returns the mapping of an array, even if only other nodes serve its target. */
   public Optional<TargetRegistry.LunUsage> lunOnAnyNode(UUID array) {
     return registry().flatMap(all -> all.usageOnAnyNode(array));
+  }
+
+  /**
+   * Returns the initiators that may log in to the target of an array's LUN, and whose latest
+   * session with it has not ended with a logout.
+   */
+  public List<String> initiatorsWithoutLogout(UUID array) throws IOException {
+    if (targets.isEmpty()) {
+      return List.of();
+    }
+    return membership.isPresent()
+        ? NodeTargetManager.initiatorsWithoutLogout(
+            new ClusterTargetStore(membership.get().node().lockspaceContext()), array)
+        : targets.get().initiatorsWithoutLogout(array);
   }
 
   /** Returns whether an initiator has begun to erase an array that this node serves as a LUN. */

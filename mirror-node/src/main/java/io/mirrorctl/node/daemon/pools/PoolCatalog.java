@@ -228,6 +228,13 @@ public final class PoolCatalog implements AutoCloseable {
     return registry.isPresent() ? registry.get().nodesWithoutSupport() : List.of();
   }
 
+  /** Returns the nodes that lack a feature, even if they are offline. This method blocks. */
+  public List<String> earlierNodes(ClusterFeature feature) throws IOException {
+    return registry.isPresent()
+        ? registry.get().nodesWithout(feature).stream().sorted().toList()
+        : List.of();
+  }
+
   /** Returns the nodes and pool servers that lack a feature. This method blocks. */
   public List<String> earlierReleases(ClusterFeature feature) throws IOException {
     Set<String> names = new TreeSet<>();

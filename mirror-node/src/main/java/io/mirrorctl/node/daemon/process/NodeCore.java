@@ -148,7 +148,15 @@ public final class NodeCore implements Closeable {
             addressRegistry::nbdAddresses,
             env);
     failover.ifPresent(nbd.exports()::offerFailover);
-    this.iscsi = new IscsiFrontEnd(config, arrays, nbd.writeGuard(), membership, events, env);
+    this.iscsi =
+        new IscsiFrontEnd(
+            config,
+            arrays,
+            nbd.writeGuard(),
+            membership,
+            () -> pools.earlierNodes(ClusterFeature.ACCESS),
+            events,
+            env);
     arrays.addFrontEnd(nbd);
     arrays.addFrontEnd(iscsi);
     var users =

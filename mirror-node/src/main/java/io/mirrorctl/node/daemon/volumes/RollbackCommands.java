@@ -22,10 +22,12 @@ import io.mirrorctl.node.daemon.control.ControlServer;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.events.NodeEventFactory;
 import io.mirrorctl.node.daemon.volumes.VolumeUsers.Purpose;
+import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.List;
 import java.util.Optional;
+import java.util.UUID;
 
 /**
  * Executes the requests of {@link VolumeRollback}.
@@ -91,6 +93,9 @@ public final class RollbackCommands {
     SnapshotDescription target = plan.target();
     guard.checkUnused(
         request.snapshot().volume(), target.array(), Purpose.ROLLBACK, request.detaching());
+    if (!request.initiatorsStopped()) {
+      checkInitiators(request.snapshot().volume(), target.array());
+    }
     return new VolumeRollback.Plan(
         target.id().label(),
         target.id().uuid(),
@@ -111,7 +116,7 @@ public final class RollbackCommands {
             .run(
                 awaitSource(request.snapshot()),
                 request.noUndo(),
-                (volume, array) -> guard.hold(volume, array, Purpose.ROLLBACK),
+                (volume, array) -> hold(volume, array, request.initiatorsStopped()),
                 new Reporter(client));
     RollbackRecord snapshots = result.snapshots();
     List<String> faults = result.faults().stream().map(CopyFault::describe).toList();
@@ -128,6 +133,43 @@ public final class RollbackCommands {
         result.undoMillis(),
         env.millis() - start - result.undoMillis(),
         faults);
+  }
+
+  private Closeable hold(String volume, UUID array, boolean initiatorsStopped)
+      throws IOException, InterruptedException {
+    Closeable held = guard.hold(volume, array, Purpose.ROLLBACK);
+    try {
+      if (!initiatorsStopped) {
+        checkInitiators(volume, array);
+      }
+      return held;
+    } catch (IOException | RuntimeException e) {
+      held.close();
+      throw e;
+    }
+  }
+
+  private void checkInitiators(String volume, UUID array) throws IOException {
+    String because;
+    try {
+      List<String> initiators = users.findReturningInitiators(array);
+      if (initiators.isEmpty()) {
+        return;
+      }
+      because =
+          "the latest iSCSI session of %s ended without a logout"
+              .formatted(String.join(", ", initiators));
+    } catch (IOException e) {
+      because =
+          "it is unknown whether its iSCSI initiators have logged out (%s)"
+              .formatted(e.getMessage());
+    }
+    throw ArrayException.refused(
+            ("%s cannot be rolled back, because %s. An initiator that returns would corrupt the"
+                    + " volume with its cached data. Let it reconnect, unmount the disk and log out;"
+                    + " if its host has been shut down or restarted since, use --initiators-stopped")
+                .formatted(volume, because))
+        .offering(ArrayException.Option.INITIATORS_STOPPED);
   }
 
   /** Waits for the volume, because the node may have only just started. */

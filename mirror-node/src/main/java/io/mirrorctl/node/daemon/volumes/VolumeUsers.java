@@ -237,6 +237,12 @@ public final class VolumeUsers {
     return hosts.objection(detaching, arrays.find(volume).mirror().incomplete().isSet());
   }
 
+  /** Returns the initiators that may return to a volume with its data in their caches. */
+  List<String> findReturningInitiators(UUID uuid) throws IOException {
+    // Reading nothing for other volumes keeps their rollback independent of the targets.
+    return describeLun(uuid).isPresent() ? iscsi.initiatorsWithoutLogout(uuid) : List.of();
+  }
+
   /** Describes the LUN that presents a volume on any node, if there is one. */
   Optional<String> describeLun(UUID uuid) {
     return iscsi.lunOnAnyNode(uuid).map(TargetRegistry.LunUsage::toString);
