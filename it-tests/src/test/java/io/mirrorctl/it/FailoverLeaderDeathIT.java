@@ -114,7 +114,12 @@ class FailoverLeaderDeathIT {
         } else {
           var _ = node.assemble("vol", disks);
         }
-        var uri = new NbdUri(false, node.serveNbd("127.0.0.1:0"), "", Optional.empty());
+        var uri =
+            new NbdUri(
+                false,
+                node.serveNbd("unix:" + directory.resolve(node.name() + ".nbd")),
+                "",
+                Optional.empty());
         clients.add(closer.register(new FailoverClient(uri, NbdClientConfig.DEFAULT, env)));
       }
       var enrollment = new Enrollment(array, "vol", "h1", Map.of());

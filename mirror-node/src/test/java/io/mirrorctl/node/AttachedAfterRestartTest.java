@@ -58,12 +58,12 @@ class AttachedAfterRestartTest {
     List<Path> disks = List.of(directory.resolve("a.img"), directory.resolve("b.img"));
     new NewFiles(disks, 8 << 20, 1 << 20).make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
     try (MirrorNode node = start(disks)) {
-      Endpoint nbd = node.serveNbd("127.0.0.1:0");
+      Endpoint nbd = node.serveNbd("unix:" + directory.resolve("nbd"));
       attach(nbd, H1, false).detach();
       attach(nbd, H2, false).close();
     }
     try (MirrorNode node = start(disks)) {
-      Endpoint nbd = node.serveNbd("127.0.0.1:0");
+      Endpoint nbd = node.serveNbd("unix:" + directory.resolve("nbd"));
       assertThatThrownBy(() -> attach(nbd, H1, true))
           .hasMessageContaining("h2 has had it attached since");
       assertThatThrownBy(() -> attach(nbd, H3, false))
@@ -74,7 +74,7 @@ class AttachedAfterRestartTest {
           .until(() -> Files.readString(state()).contains("\"number\":-"));
     }
     try (MirrorNode node = start(disks)) {
-      attach(node.serveNbd("127.0.0.1:0"), H3, false).detach();
+      attach(node.serveNbd("unix:" + directory.resolve("nbd")), H3, false).detach();
     }
   }
 
@@ -85,7 +85,7 @@ class AttachedAfterRestartTest {
     new NewFiles(disks, 8 << 20, 1 << 20).make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
     Path obstacle = directory.resolve("state.json.new");
     try (MirrorNode node = start(disks)) {
-      Endpoint nbd = node.serveNbd("127.0.0.1:0");
+      Endpoint nbd = node.serveNbd("unix:" + directory.resolve("nbd"));
       attach(nbd, H1, false).close();
       Files.delete(obstacle);
       Files.createDirectory(obstacle);
@@ -96,7 +96,7 @@ class AttachedAfterRestartTest {
       attach(nbd, H2, false).close();
     }
     try (MirrorNode node = start(disks)) {
-      attach(node.serveNbd("127.0.0.1:0"), H2, true).detach();
+      attach(node.serveNbd("unix:" + directory.resolve("nbd")), H2, true).detach();
     }
   }
 }

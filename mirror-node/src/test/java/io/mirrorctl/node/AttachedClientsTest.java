@@ -42,8 +42,8 @@ class AttachedClientsTest {
   void start() throws IOException {
     cluster = TestCluster.start(directory, "a", "b");
     cluster.create("vol", 8 << 20);
-    a = cluster.node("a").serveNbd("127.0.0.1:0");
-    b = cluster.node("b").serveNbd("127.0.0.1:0");
+    a = cluster.node("a").serveNbd("unix:" + directory.resolve("a.nbd"));
+    b = cluster.node("b").serveNbd("unix:" + directory.resolve("b.nbd"));
   }
 
   @AfterEach

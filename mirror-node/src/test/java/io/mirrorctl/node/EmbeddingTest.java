@@ -156,7 +156,7 @@ class EmbeddingTest {
           var locks = Locks.connect(server.connectString(), "/shop");
           var _ = locks.acquire("x", LockMode.EX, Duration.ofDays(1))) {
         node.assemble("vol", directory + "/a", directory + "/b");
-        node.serveNbd("127.0.0.1:0");
+        node.serveNbd("unix:" + directory.resolve("nbd"));
 
         assertThat(Thread.getAllStackTraces().keySet())
             .filteredOn(thread -> !thread.isDaemon() && !thread.getName().equals("zookeeper-close"))

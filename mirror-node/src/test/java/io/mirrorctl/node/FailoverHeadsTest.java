@@ -13,6 +13,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.iscsi.PlainInitiator;
 import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.TestTls;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.net.Endpoint;
@@ -228,8 +229,8 @@ class FailoverHeadsTest {
     Host a = startFirstHead();
     a.change(new TargetChangeRequest.Unmap(TARGET, 0));
     Host b = hosts.start("b");
-    Endpoint address = b.node.export(new Endpoint.Tcp("127.0.0.1", 0)).getFirst();
-    NbdUri export = NbdUri.parse("nbd://%s/vol".formatted(address));
+    Endpoint address = b.node.export(new Endpoint.Unix(directory.resolve("nbd"))).getFirst();
+    NbdUri export = new NbdUri(false, address, "vol", Optional.empty());
 
     b.link.cut();
     await()
@@ -260,6 +261,7 @@ class FailoverHeadsTest {
     NodeConfig withoutArrays =
         NodeConfig.of(ClusterConfig.of("test", "b", hosts.zookeeper()))
             .withNbd(nbd)
+            .withTls(TestTls.server())
             .withTargets(IscsiHosts.PORTAL);
     // Opening the export is the last step before the node waits.
     assertThatThrownBy(

@@ -12,6 +12,8 @@ import io.mirrorctl.net.Endpoint;
 import java.io.Closeable;
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 
@@ -20,6 +22,8 @@ import java.util.concurrent.CompletableFuture;
  * fail immediately.
  */
 final class FaultyDiskPath implements Closeable {
+  private final Path directory = Files.createTempDirectory("disk-path");
+  private final Path socket = directory.resolve("nbd");
   private final NbdServer server;
   private volatile boolean cut;
 
@@ -29,12 +33,12 @@ final class FaultyDiskPath implements Closeable {
   FaultyDiskPath(BlockDevice disk) throws IOException {
     var exports = new NbdExports();
     exports.add("disk", new GatedDevice(disk), "");
-    server = NbdServer.start(NbdServerConfig.on(new Endpoint.Tcp("127.0.0.1", 0)), exports);
+    server = NbdServer.start(NbdServerConfig.on(new Endpoint.Unix(socket)), exports);
   }
 
   /** Returns the URI under which the node opens the disk. */
   String uri() {
-    return "nbd://%s/disk".formatted(server.addresses().getFirst());
+    return "nbd+unix:///disk?socket=" + socket;
   }
 
   void cut() {
@@ -58,6 +62,7 @@ final class FaultyDiskPath implements Closeable {
   public void close() throws IOException {
     resume();
     server.close();
+    Files.deleteIfExists(directory);
   }
 
   private final class GatedDevice extends ForwardingDevice {

@@ -60,8 +60,8 @@ class NbdWritersTest {
     a = hosts.startWithTarget(served.mode());
     b = hosts.start("b");
     a.change(new TargetChangeRequest.Unmap(TARGET, 0));
-    Endpoint address = b.node.export(new Endpoint.Tcp("127.0.0.1", 0)).getFirst();
-    export = NbdUri.parse("nbd://%s/vol".formatted(address));
+    Endpoint address = b.node.export(new Endpoint.Unix(directory.resolve("nbd"))).getFirst();
+    export = new NbdUri(false, address, "vol", Optional.empty());
     awaitWritable(); // The node may learn only later that there is no LUN.
   }
 

@@ -1,12 +1,17 @@
 package io.mirrorctl.node;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.array.NewFiles;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.dlm.message.ClusterMessage.ChangeCapacity;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import java.io.IOException;
+import java.lang.classfile.ClassFile;
+import java.lang.classfile.ClassTransform;
+import java.lang.classfile.instruction.InvokeInstruction;
 import java.lang.reflect.Method;
 import java.nio.ByteBuffer;
 import java.nio.channels.FileChannel;
@@ -65,12 +70,49 @@ class ReleasedProgramTest {
         .isZero();
   }
 
-  @Test
-  void aReleasedProgramStartsANodeAndQueriesItsArray() throws Exception {
+  /** Returns the released class, changed only in the address that it passes to {@code export}. */
+  private static Class<?> embedderExportingAt(String address) throws IOException {
+    ClassFile format = ClassFile.of();
+    byte[] changed =
+        format.transformClass(
+            format.parse(Path.of("src/test/resources/released/Embedder.class")),
+            ClassTransform.transformingMethodBodies((code, element) -> {
+              if (element instanceof InvokeInstruction call && call.name().equalsString("export")) {
+                code.pop().ldc(address);
+              }
+              code.with(element);
+            }));
+    return new ClassLoader(ReleasedProgramTest.class.getClassLoader()) {
+      Class<?> define() {
+        return defineClass("released.Embedder", changed, 0, changed.length);
+      }
+    }.define();
+  }
+
+  private Object[] argumentsWithANewArray() throws IOException {
     List<Path> disks = List.of(directory.resolve("a.img"), directory.resolve("b.img"));
     new NewFiles(disks, 8 << 20, 0).make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
+    return new Object[] {directory, disks.get(0).toString(), disks.get(1).toString()};
+  }
 
-    assertThat(run("alone", directory, disks.get(0).toString(), disks.get(1).toString()))
+  @Test
+  void aReleasedProgramCannotOpenAPortWithoutCertificates() throws Exception {
+    Object[] arguments = argumentsWithANewArray();
+
+    assertThatThrownBy(() -> run("alone", arguments))
+        .cause()
+        .isInstanceOf(IOException.class)
+        .hasMessageContainingAll("127.0.0.1:0", "unix:PATH", "withTls", "withInsecure");
+  }
+
+  @Test
+  @SuppressWarnings({"unchecked", "deprecation"})
+  void aReleasedProgramStartsANodeAndQueriesItsArray() throws Exception {
+    String address = "unix:" + directory.resolve("export");
+    Method alone =
+        embedderExportingAt(address).getMethod("alone", Path.class, String.class, String.class);
+
+    assertThat((List<Object>) alone.invoke(null, argumentsWithANewArray()))
         .containsExactly(
             "vol",
             2,
@@ -79,7 +121,7 @@ class ReleasedProgramTest {
             Optional.empty(),
             1,
             Optional.empty(),
-            "127.0.0.1",
+            io.mirrorctl.cli.nbd.NbdAddress.parse(address),
             "vol stopped",
             Optional.empty(),
             true,

@@ -208,9 +208,12 @@ class WriteThroughTest {
     }
   }
 
-  private static NbdUri export(Host host) throws IOException {
-    Endpoint address = host.node.export(new Endpoint.Tcp("127.0.0.1", 0)).getFirst();
-    return NbdUri.parse("nbd://%s/vol".formatted(address));
+  private NbdUri export(Host host) throws IOException {
+    Endpoint address =
+        host.node
+            .export(new Endpoint.Unix(directory.resolve(host.node.name() + ".nbd")))
+            .getFirst();
+    return new NbdUri(false, address, "vol", Optional.empty());
   }
 
   private static Command write(BlockDevice client, int bytes) {

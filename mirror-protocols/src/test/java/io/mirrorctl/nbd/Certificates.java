@@ -17,6 +17,17 @@ public final class Certificates {
 
   /** Creates a certificate authority, and server and client certificates that it has signed. */
   public Certificates(Path dir, String serverName) throws IOException, InterruptedException {
+    this(dir);
+    sign("server", "ec", "DNS:" + serverName);
+    sign("client", "rsa", "DNS:client");
+  }
+
+  /** Creates a certificate authority that has not signed anything yet. */
+  public static Certificates authority(Path dir) throws IOException, InterruptedException {
+    return new Certificates(dir);
+  }
+
+  private Certificates(Path dir) throws IOException, InterruptedException {
     this.dir = Files.createDirectories(dir);
     openssl(
         "req",
@@ -34,8 +45,6 @@ public final class Certificates {
         "ca-key.pem",
         "-out",
         "ca-cert.pem");
-    sign("server", "ec", "DNS:" + serverName);
-    sign("client", "rsa", "DNS:client");
   }
 
   /** Creates another certificate, in the files {@code NAME-cert.pem} and {@code NAME-key.pem}. */

@@ -41,7 +41,7 @@ public final class FencedServer implements Closeable {
     addresses.add(address);
   }
 
-  /** Also listens at the given host, on a port that the system assigns. */
+  /** Also listens without TLS at the given host, for tests of TCP's own failures. */
   public FencedServer alsoAt(String host) {
     addresses.add(new Endpoint.Tcp(host, 0));
     return this;
@@ -74,6 +74,7 @@ public final class FencedServer implements Closeable {
     exports.add("disk", disk, "");
     NbdServerConfig config =
         NbdServerConfig.on(addresses.toArray(Endpoint[]::new))
+            .withInsecure(addresses.size() > 1)
             .withTimeouts(Duration.ofMinutes(1), Duration.ofMinutes(1), Duration.ZERO);
     server = NbdServer.start(config, exports, Optional.of(fences), env);
     return this;

@@ -97,6 +97,7 @@ class AttachWorkerEventLoopTest {
 
     private static NbdServerConfig tcpConfig() {
       return NbdServerConfig.on(new Endpoint.Tcp("127.0.0.1", 0))
+          .withInsecure(true)
           .withTimeouts(TestTimeout.AFTER, TestTimeout.AFTER, TestTimeout.AFTER);
     }
 

@@ -81,7 +81,11 @@ class NodeMonitorTest implements NodeMonitor.Listener {
 
   private static NbdServer listen(Endpoint address, NbdExports exports) throws IOException {
     Duration limit = TestTimeout.AFTER;
-    return NbdServer.start(NbdServerConfig.on(address).withTimeouts(limit, limit, limit), exports);
+    return NbdServer.start(
+        NbdServerConfig.on(address)
+            .withInsecure(address instanceof Endpoint.Tcp)
+            .withTimeouts(limit, limit, limit),
+        exports);
   }
 
   private void startLocal() throws IOException {

@@ -74,8 +74,10 @@ class FailoverClusterCheckTest {
     return node.create(NewArray.of("vol", first.toString(), second.toString()).withAssumeClean());
   }
 
-  private static FailoverClusterCheck checkOf(MirrorNode node) throws IOException {
-    var uri = new NbdUri(false, node.serveNbd("127.0.0.1:0"), "vol", Optional.empty());
+  private FailoverClusterCheck checkOf(MirrorNode node) throws IOException {
+    var uri =
+        new NbdUri(
+            false, node.serveNbd("unix:" + directory.resolve("nbd")), "vol", Optional.empty());
     var nowhere = new PrintWriter(Writer.nullWriter());
     return new FailoverClusterCheck(
         "vol",

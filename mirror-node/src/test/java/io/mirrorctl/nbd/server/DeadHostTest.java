@@ -10,10 +10,11 @@ import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.OtherHost;
-import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.TestTls;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.MirrorNode;
 import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.daemon.NodeConfig;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Optional;
@@ -36,12 +37,13 @@ class DeadHostTest {
     new NewFiles(List.of(a, b), 8 << 20, 64 << 10)
         .make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
     try (OtherHost host = OtherHost.start();
-        MirrorNode node = MirrorNode.local("n1")) {
+        MirrorNode node = MirrorNode.start(NodeConfig.of("n1").withTls(TestTls.server()))) {
       var _ = node.assemble("vol", a.toString(), b.toString());
       var uri =
-          new NbdUri(false, node.serveNbd(host.localAddress() + ":0"), "vol", Optional.empty());
+          new NbdUri(
+              true, node.serveNbd(host.localAddress() + ":0"), "vol", Optional.of("localhost"));
       try (NbdDevice _ =
-          host.call(env -> NbdDevice.attach(uri, NbdClientConfig.DEFAULT, H1, false, env))) {
+          host.call(env -> NbdDevice.attach(uri, TestTls.clientConfig(), H1, false, env))) {
         assertThatThrownBy(() -> node.stop("vol"))
             .hasMessageContaining("h1 has it attached")
             .hasMessageContaining("If h1 is dead, try again");

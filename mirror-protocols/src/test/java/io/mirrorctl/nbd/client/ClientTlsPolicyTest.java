@@ -83,7 +83,13 @@ class ClientTlsPolicyTest {
             .pollDelay(Duration.ZERO)
             .ignoreExceptionsMatching(e -> e.getCause() instanceof BindException)
             .until(
-                () -> NbdServer.start(NbdServerConfig.on(address).withTls(tls), exports, env),
+                () ->
+                    NbdServer.start(
+                        NbdServerConfig.on(address)
+                            .withTls(tls)
+                            .withInsecure(tls.clientAuthority().isEmpty()),
+                        exports,
+                        env),
                 _ -> true);
     address = server.addresses().getFirst();
   }

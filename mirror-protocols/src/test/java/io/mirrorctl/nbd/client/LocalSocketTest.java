@@ -12,7 +12,9 @@ import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimFault;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
+import io.mirrorctl.nbd.NbdTls;
 import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.TestTls;
 import io.mirrorctl.nbd.server.ConnectedClient;
 import io.mirrorctl.nbd.server.NbdExports;
 import io.mirrorctl.nbd.server.NbdServer;
@@ -48,7 +50,7 @@ class LocalSocketTest {
     socket = Files.createDirectory(directory.resolve("a b&c.d")).resolve("nbd");
     tcp = listen(new Endpoint.Tcp("127.0.0.1", 0));
     uri =
-        new NbdUri(false, tcp.addresses().getFirst(), "vol", Optional.empty())
+        new NbdUri(true, tcp.addresses().getFirst(), "vol", Optional.empty())
             .withLocalSocket(socket);
   }
 
@@ -58,14 +60,18 @@ class LocalSocketTest {
   }
 
   private NbdServer listen(Endpoint address) throws IOException {
-    return NbdServer.start(NbdServerConfig.on(address), exports, env);
+    return NbdServer.start(
+        NbdServerConfig.on(address)
+            .withTls(address instanceof Endpoint.Tcp ? TestTls.server() : NbdTls.OFF),
+        exports,
+        env);
   }
 
   private NonBlockingNbdConnection attach(NbdUri node) throws IOException {
     return NonBlockingNbdConnection.reattach(
         node,
         List.of(NbdUri.parse("nbd://127.0.0.2/vol")),
-        NbdClientConfig.DEFAULT,
+        TestTls.clientConfig(),
         new ExclusiveClientAttachLock.Client(new UUID(1, 2), "host"),
         env);
   }
@@ -75,7 +81,7 @@ class LocalSocketTest {
     NbdUri encrypted = uri.withTls(true);
     try (var _ = listen(new Endpoint.Unix(socket));
         var connection = attach(encrypted);
-        var poller = new NbdExportPoller(encrypted, NbdClientConfig.DEFAULT, env)) {
+        var poller = new NbdExportPoller(encrypted, TestTls.clientConfig(), env)) {
       assertThat(connection.isUnixSocket()).isTrue();
       assertThat(poller.sizeBytes()).isEqualTo(BYTES);
       poller.testRead();
@@ -89,8 +95,8 @@ class LocalSocketTest {
   void aTestReadOfADamagedSectorCountsAsAResponse() throws IOException {
     var disk = new SimDisk("damaged", BYTES);
     exports.add("damaged", disk, "");
-    var damaged = new NbdUri(false, tcp.addresses().getFirst(), "damaged", Optional.empty());
-    try (var poller = new NbdExportPoller(damaged, NbdClientConfig.DEFAULT, env)) {
+    var damaged = new NbdUri(true, tcp.addresses().getFirst(), "damaged", Optional.empty());
+    try (var poller = new NbdExportPoller(damaged, TestTls.clientConfig(), env)) {
       disk.inject(SimFault.everything(IoFailure.MEDIUM));
       assertThatCode(poller::testRead).doesNotThrowAnyException();
 
@@ -114,9 +120,9 @@ class LocalSocketTest {
   @Test
   void aDeviceUsesTheSocketButIsNamedAfterTheAddress() throws IOException {
     try (var _ = listen(new Endpoint.Unix(socket));
-        NbdDevice device = NbdDevice.connect(uri, NbdClientConfig.DEFAULT, env)) {
+        NbdDevice device = NbdDevice.connect(uri, TestTls.clientConfig(), env)) {
       assertThat(tcp.connections()).isZero();
-      assertThat(device.name()).isEqualTo("nbd://%s/vol".formatted(uri.address()));
+      assertThat(device.name()).isEqualTo("nbds://%s/vol".formatted(uri.address()));
     }
   }
 

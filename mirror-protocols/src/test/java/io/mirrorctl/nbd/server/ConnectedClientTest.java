@@ -8,7 +8,7 @@ import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdUri;
-import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.TestTls;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.nbd.client.NonBlockingNbdConnection;
 import io.mirrorctl.net.Endpoint;
@@ -29,11 +29,14 @@ class ConnectedClientTest {
     var host = new ExclusiveClientAttachLock.Client(new UUID(1, 2), "host");
     List<NbdUri> others = List.of(NbdUri.parse("nbd://127.0.0.2:10809/vol"));
     try (NbdServer server =
-        NbdServer.start(NbdServerConfig.on(new Endpoint.Tcp("127.0.0.1", 0)), exports, env)) {
-      var uri = new NbdUri(false, server.addresses().getFirst(), "vol", Optional.empty());
+        NbdServer.start(
+            NbdServerConfig.on(new Endpoint.Tcp("127.0.0.1", 0)).withTls(TestTls.server()),
+            exports,
+            env)) {
+      var uri = new NbdUri(true, server.addresses().getFirst(), "vol", Optional.empty());
       try (var _ =
-              NonBlockingNbdConnection.reattach(uri, others, NbdClientConfig.DEFAULT, host, env);
-          var _ = NbdDevice.connect(uri, NbdClientConfig.DEFAULT.withReadOnly(true), env)) {
+              NonBlockingNbdConnection.reattach(uri, others, TestTls.clientConfig(), host, env);
+          var _ = NbdDevice.connect(uri, TestTls.clientConfig().withReadOnly(true), env)) {
         assertThat(exports.clients("vol"))
             .containsExactlyInAnyOrder(
                 new ConnectedClient(true, Optional.of(List.of("127.0.0.2:10809"))),

@@ -58,6 +58,7 @@ class LimitsTest {
       String range = allowed == 0 ? "127.0.0.0/8" : "::1";
       NbdServerConfig config =
           NbdServerConfig.on(loopback.toArray(Endpoint[]::new))
+              .withInsecure(true)
               .withAllowed(List.of(AddressRange.parse("203.0.113.7"), AddressRange.parse(range)));
       var exports = new NbdExports();
       exports.add("vol", disk, "");

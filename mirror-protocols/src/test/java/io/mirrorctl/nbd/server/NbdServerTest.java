@@ -37,10 +37,12 @@ class NbdServerTest {
 
   private final NbdExports exports = new NbdExports();
 
+  /** Starts a server without TLS, which {@link RawClient} can use over TCP too. */
   private NbdServer start(String... addresses) throws IOException {
     return NbdServer.start(
         NbdServerConfig.on(
-            java.util.Arrays.stream(addresses).map(Endpoint::parse).toArray(Endpoint[]::new)),
+                java.util.Arrays.stream(addresses).map(Endpoint::parse).toArray(Endpoint[]::new))
+            .withInsecure(true),
         exports);
   }
 

@@ -55,7 +55,8 @@ class NodeConfigFileTest {
 
   @Test
   void aFileCanBeCheckedWithoutStartingANode() throws IOException {
-    Path file = write("name: n1\nnbd: 127.0.0.1:10809\narrays: [{name: vol, disks: [/dev/sdb]}]\n");
+    Path file =
+        write("name: n1\nnbd: unix:/run/n1.nbd\narrays: [{name: vol, disks: [/dev/sdb]}]\n");
     Cli.Run good = Cli.run("node", "--config", file, "--check");
     assertThat(good.code()).as(good.err()).isZero();
     assertThat(good.out()).isEqualTo("A node can start with this configuration.\n");

@@ -42,7 +42,8 @@ class CheckOptionTest {
   @Test
   void aPoolServerMayStartWithoutItsPool() {
     String command =
-        "serve-disk %s --nbd 127.0.0.1:0 --pool-uuid %s".formatted(directory, new UUID(1, 2));
+        "serve-disk %s --nbd unix:/run/pool.nbd --pool-uuid %s"
+            .formatted(directory, new UUID(1, 2));
 
     assertThat(check(command)).isZero();
     assertThat(check(command + " --force")).isEqualTo(2);

@@ -62,7 +62,7 @@ class AttachedWhileSharedTest {
   private NodeDaemon start(String name) throws Exception {
     return NodeDaemon.start(
         NodeConfig.of(ClusterConfig.of("c", name, zookeeper.connectString()))
-            .withNbd(Endpoint.parse("127.0.0.1:0")),
+            .withNbd(new Endpoint.Unix(directory.resolve(name + ".nbd"))),
         Env.system());
   }
 

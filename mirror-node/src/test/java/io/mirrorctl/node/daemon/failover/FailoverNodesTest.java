@@ -58,7 +58,11 @@ class FailoverNodesTest {
     array = MdUuid.parse(cluster.node("a").detail("vol").uuid());
     for (String name : List.of("a", "b")) {
       nodes.add(
-          new NbdUri(false, cluster.node(name).serveNbd("127.0.0.1:0"), "vol", Optional.empty()));
+          new NbdUri(
+              false,
+              cluster.node(name).serveNbd("unix:" + directory.resolve(name + ".nbd")),
+              "vol",
+              Optional.empty()));
       clients.add(new FailoverClient(nodes.getLast(), NbdClientConfig.DEFAULT, env));
     }
   }

@@ -114,7 +114,7 @@ class PoolCatalogTest {
   }
 
   private PoolConfig serve(String name) throws IOException {
-    return serve(name, new Endpoint.Tcp("127.0.0.1", 0));
+    return serve(name, new Endpoint.Unix(root.resolve(name + ".sock")));
   }
 
   private PoolConfig serve(String name, Endpoint address) throws IOException {

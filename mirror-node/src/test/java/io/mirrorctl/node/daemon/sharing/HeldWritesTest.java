@@ -42,6 +42,7 @@ import io.mirrorctl.node.daemon.arrays.ClusterWideAttachmentLock;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.nio.ByteBuffer;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
@@ -158,7 +159,8 @@ class HeldWritesTest {
         ExportWriteAccessLock.ALLOW_ALL,
         () -> false);
     exports.add("plain", disk, "");
-    var config = NbdServerConfig.on(Endpoint.parse("127.0.0.1:0"));
+    Path socket = Files.createTempDirectory(directory, "").resolve("nbd");
+    var config = NbdServerConfig.on(new Endpoint.Unix(socket));
     NbdServer server = closer.register(NbdServer.start(config, exports, real));
     return new NbdUri(false, server.addresses().getFirst(), "vol", Optional.empty());
   }

@@ -61,8 +61,18 @@ class SharedNodesTest {
   void start() throws IOException {
     cluster = TestCluster.start(directory, "a", "b");
     cluster.create("vol", 8 << 20);
-    a = new NbdUri(false, cluster.node("a").serveNbd("127.0.0.1:0"), "vol", Optional.empty());
-    b = new NbdUri(false, cluster.node("b").serveNbd("127.0.0.1:0"), "vol", Optional.empty());
+    a =
+        new NbdUri(
+            false,
+            cluster.node("a").serveNbd("unix:" + directory.resolve("a.nbd")),
+            "vol",
+            Optional.empty());
+    b =
+        new NbdUri(
+            false,
+            cluster.node("b").serveNbd("unix:" + directory.resolve("b.nbd")),
+            "vol",
+            Optional.empty());
   }
 
   @AfterEach
