@@ -139,7 +139,7 @@ final class HttpConnection {
         responding = true;
         response = handler.handle(request);
       } catch (HttpRequest.MalformedRequestException e) {
-        request = new HttpRequest("", "", "");
+        request = new HttpRequest("", "", "", "");
         response = Response.text(400, e.getMessage());
       } finally {
         timeout.cancel(false);

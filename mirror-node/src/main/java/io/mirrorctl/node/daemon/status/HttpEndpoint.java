@@ -37,6 +37,10 @@ import java.util.concurrent.locks.ReentrantLock;
  * shows that the process responds. The path {@code /ready} shows whether the process is doing
  * everything that it is configured to do.
  *
+ * <p>On a loopback address, the server refuses requests for other host names. Otherwise, any web
+ * site could read the status through a browser on this host, by resolving its own name to that
+ * address (DNS rebinding).
+ *
  * <p>At most {@value #MAX_CONNECTIONS} connections are open at a time. At the connection limit, the
  * server makes room by closing the oldest connection that is waiting for its client. Idle or
  * streaming clients therefore cannot lock out other clients. In contrast, the JDK's own HTTP server
@@ -61,6 +65,7 @@ public final class HttpEndpoint implements Closeable {
   private static final long EVICTION_GRACE_MILLIS = 100;
 
   private final HttpAddress address;
+  private final boolean loopback;
   private final ListeningSocket listener;
   private volatile Source source;
   private final Env env;
@@ -88,8 +93,10 @@ public final class HttpEndpoint implements Closeable {
     }
   }
 
-  private HttpEndpoint(HttpAddress address, ListeningSocket listener, Source source, Env env) {
+  private HttpEndpoint(
+      HttpAddress address, boolean loopback, ListeningSocket listener, Source source, Env env) {
     this.address = address;
+    this.loopback = loopback;
     this.listener = listener;
     this.source = source;
     this.env = env;
@@ -111,7 +118,8 @@ public final class HttpEndpoint implements Closeable {
     var bound = new HttpAddress(address.host(), socket.socket().getLocalPort());
     ListeningSocket listener =
         ListeningSocket.of(socket, new Endpoint.Tcp(bound.host(), bound.port()));
-    var endpoint = new HttpEndpoint(bound, listener, source, env);
+    boolean loopback = socket.socket().getInetAddress().isLoopbackAddress();
+    var endpoint = new HttpEndpoint(bound, loopback, listener, source, env);
     env.io().execute(() -> listener.acceptAll("http", env, endpoint::admit));
     return endpoint;
   }
@@ -189,6 +197,12 @@ public final class HttpEndpoint implements Closeable {
   }
 
   private Response route(HttpRequest request) throws IOException {
+    if (loopback && !request.isAddressedTo(address.host())) {
+      return Response.text(
+          400,
+          "the Host header names another host, and this endpoint is for local clients; use http://%s/"
+              .formatted(address));
+    }
     if (!request.method().equals("GET") && !request.method().equals("HEAD")) {
       Response refused =
           Response.text(405, "only GET and HEAD are supported; this endpoint is read-only");

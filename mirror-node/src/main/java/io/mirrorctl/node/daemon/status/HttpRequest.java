@@ -2,6 +2,8 @@ package io.mirrorctl.node.daemon.status;
 
 import static java.nio.charset.StandardCharsets.US_ASCII;
 
+import com.google.common.net.HostAndPort;
+import com.google.common.net.InetAddresses;
 import java.io.IOException;
 import java.io.InputStream;
 import java.net.URI;
@@ -12,12 +14,11 @@ import java.util.stream.Collectors;
  * The parts of an HTTP request that this server uses.
  *
  * @param accept the value of the Accept header; empty if there is none
+ * @param host the value of the Host header; empty if there is none
  */
-record HttpRequest(String method, String path, String accept) {
+record HttpRequest(String method, String path, String accept, String host) {
   /** The maximum size of a request, including its header. */
   static final int MAX_BYTES = 16 << 10;
-
-  private static final String ACCEPT = "Accept:";
 
   /** Thrown if the request is not valid HTTP or is too large. */
   static final class MalformedRequestException extends Exception {
@@ -73,21 +74,38 @@ record HttpRequest(String method, String path, String accept) {
     }
     try {
       String path = new URI(words[1]).getPath();
-      return new HttpRequest(words[0], path == null ? "" : path, accept(head));
+      return new HttpRequest(
+          words[0], path == null ? "" : path, header(head, "Accept:"), header(head, "Host:"));
     } catch (URISyntaxException e) {
       throw new MalformedRequestException("invalid request path");
     }
   }
 
-  private static String accept(String head) {
+  private static String header(String head, String prefix) {
     return head.lines()
-        .filter(line -> line.regionMatches(true, 0, ACCEPT, 0, ACCEPT.length()))
-        .map(line -> line.substring(ACCEPT.length()).trim())
+        .filter(line -> line.regionMatches(true, 0, prefix, 0, prefix.length()))
+        .map(line -> line.substring(prefix.length()).trim())
         .collect(Collectors.joining(","));
   }
 
   /** Returns whether the client accepts HTML. */
   boolean acceptsHtml() {
     return accept.contains("text/html") || accept.contains("*/*");
+  }
+
+  /**
+   * Returns whether the request is addressed to an IP address, to {@code localhost} or to the given
+   * name. Browsers always send the Host header, so a request without one passes too.
+   */
+  boolean isAddressedTo(String name) {
+    try {
+      String target = HostAndPort.fromString(host).getHost();
+      return host.isEmpty()
+          || InetAddresses.isInetAddress(target)
+          || target.equalsIgnoreCase("localhost")
+          || target.equalsIgnoreCase(name);
+    } catch (IllegalArgumentException e) {
+      return false;
+    }
   }
 }

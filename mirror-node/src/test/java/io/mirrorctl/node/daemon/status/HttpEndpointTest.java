@@ -34,6 +34,8 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 
 @Timeout(TestTimeout.SECONDS)
 class HttpEndpointTest {
@@ -344,5 +346,39 @@ class HttpEndpointTest {
         message,
         "Run:",
         Optional.of("<b>"));
+  }
+
+  private static String responseFor(HttpEndpoint server, String host) throws IOException {
+    try (var socket = new Socket("127.0.0.1", server.address().port())) {
+      String request = "GET /metrics HTTP/1.1\r\nhost: %s\r\n\r\n".formatted(host);
+      socket.getOutputStream().write(request.getBytes(US_ASCII));
+      return new String(socket.getInputStream().readAllBytes(), US_ASCII);
+    }
+  }
+
+  @ParameterizedTest
+  @CsvSource({
+    "127.0.0.1:9809, true",
+    "LocalHost:8080, true",
+    "[::1]:9809, true",
+    "example.com:9809, false",
+    "localhost.example.com, false",
+    "127.0.0.1.example.com, false",
+    "localhost:port, false"
+  })
+  void aLoopbackEndpointServesOnlyRequestsForThisHost(String host, boolean served)
+      throws IOException {
+    String response = responseFor(endpoint, host);
+
+    assertThat(response).startsWith(served ? "HTTP/1.1 200" : "HTTP/1.1 400");
+    assertThat(response.contains("mirrorctl_")).isEqualTo(served);
+  }
+
+  @Test
+  void anEndpointForOtherHostsAcceptsAnyName() throws IOException {
+    try (var open =
+        HttpEndpoint.start(HttpAddress.parse("0.0.0.0:0"), new FakeSource(), Env.system())) {
+      assertThat(responseFor(open, "n1.example.com")).startsWith("HTTP/1.1 200");
+    }
   }
 }
