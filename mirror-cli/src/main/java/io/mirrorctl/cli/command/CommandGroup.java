@@ -29,6 +29,7 @@ import io.mirrorctl.cli.command.disk.ExamineCommand;
 import io.mirrorctl.cli.command.disk.ZeroSuperblockCommand;
 import io.mirrorctl.cli.command.iscsi.HaCommand;
 import io.mirrorctl.cli.command.iscsi.TargetCommand;
+import io.mirrorctl.cli.command.server.CertificatesCommand;
 import io.mirrorctl.cli.command.server.ConfigCommand;
 import io.mirrorctl.cli.command.server.NodeCommand;
 import io.mirrorctl.cli.command.server.ProtectDisksCommand;
@@ -91,6 +92,7 @@ public enum CommandGroup {
       NodeCommand.class,
       ConfigCommand.class,
       ServeDiskCommand.class,
+      CertificatesCommand.class,
       ProtectDisksCommand.class,
       ReclaimCommand.class,
       OrderShutdownCommand.class,
