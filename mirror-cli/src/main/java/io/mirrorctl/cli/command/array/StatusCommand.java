@@ -117,6 +117,7 @@ public final class StatusCommand extends NodeSubcommand {
             .addAll(PoolStatusFormatter.tables(pools, console))
             .addAll(SnapshotFormatter.summary(pools.snapshots(), console))
             .addAll(SnapshotFormatter.schedules(pools.schedules()));
+    report.addAll(insecure(sendIfSupported(new NodeRequest.InsecureProtocols())));
     health.ifPresent(known -> report.addAll(HealthReportFormatter.of(known, pools, console)));
     OlderServicesReport older = olderServices(health, await(local));
     report.addAll(console.isHumanReadable() ? older.text() : older.data());
@@ -280,6 +281,18 @@ public final class StatusCommand extends NodeSubcommand {
     if (diskIo != null && !arrays.isEmpty()) {
       diskIo.notice().ifPresent(notice -> report.line(notice, OutputSeverity.WARNING));
     }
+    return report.build();
+  }
+
+  /** Reports the node's opt-out from authentication. Nodes of earlier releases report nothing. */
+  private static CommandOutputReport insecure(Optional<List<String>> protocols) {
+    var report = CommandOutputReport.builder().data("insecure", protocols);
+    protocols
+        .filter(names -> !names.isEmpty())
+        .ifPresent(names ->
+            report.line(
+                "insecure: %s (authentication is not required)".formatted(String.join(", ", names)),
+                OutputSeverity.WARNING));
     return report.build();
   }
 
