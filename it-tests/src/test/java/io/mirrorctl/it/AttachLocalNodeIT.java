@@ -6,12 +6,14 @@ import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import io.mirrorctl.nbd.TestTls;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.PosixFilePermissions;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -54,15 +56,16 @@ class AttachLocalNodeIT {
   }
 
   private NodeProcess startNode(String name) {
-    NodeProcess node =
-        NodeProcess.start(
-            directory.resolve(name + ".log"),
-            "--cluster=c",
-            "--name=" + name,
-            "--zookeeper=" + zookeeper.connectString(),
-            "--socket=" + directory.resolve(name + ".sock"),
-            "--nbd=127.0.0.1:0",
-            "--assemble=" + MemberFiles.assemble("m", disks));
+    List<String> arguments = new ArrayList<>(TestTls.serverOptions());
+    Collections.addAll(
+        arguments,
+        "--cluster=c",
+        "--name=" + name,
+        "--zookeeper=" + zookeeper.connectString(),
+        "--socket=" + directory.resolve(name + ".sock"),
+        "--nbd=127.0.0.1:0",
+        "--assemble=" + MemberFiles.assemble("m", disks));
+    NodeProcess node = NodeProcess.start(directory.resolve(name + ".log"), arguments.toArray());
     nodes.add(node);
     return node;
   }
@@ -70,7 +73,9 @@ class AttachLocalNodeIT {
   private Tool mirrorctl(Object... arguments) {
     List<Object> command = new ArrayList<>(Jvm.mirrorctl());
     command.addAll(List.of(arguments));
-    return Tool.of(command).environment("MIRRORCTL_RUNTIME_DIRECTORY", directory.resolve("run"));
+    return Tool.of(command)
+        .environment("MIRRORCTL_RUNTIME_DIRECTORY", directory.resolve("run"))
+        .environment("MIRRORCTL_CLIENT_TLS", TestTls.policy());
   }
 
   private Path localSocket() {

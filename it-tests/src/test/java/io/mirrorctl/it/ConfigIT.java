@@ -73,7 +73,7 @@ class ConfigIT {
             "--socket",
             socket,
             "--nbd",
-            "127.0.0.1:0",
+            "unix:" + directory.resolve("nbd.sock"),
             "--disk-timeout",
             "20s",
             "--assemble",

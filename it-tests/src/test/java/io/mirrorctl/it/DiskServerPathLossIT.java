@@ -107,10 +107,13 @@ class DiskServerPathLossIT {
     MemberFiles.createShared(32 << 20, directory.resolve("a"), directory.resolve("b"));
     EmbeddedZooKeeper zookeeper =
         closeAfterTest(SharedArrayNodes.zookeeper(directory.resolve("zk")));
+    // Earlier releases take part, so the disk has no TLS. They ignore the variable.
+    List<String> program =
+        Stream.concat(Stream.of("env", "MIRRORCTL_INSECURE=nbd"), serverProgram.stream()).toList();
     String server =
         closeAfterTest(
                 DiskServerProcess.startWith(
-                    serverProgram, directory.resolve("b"), "--nbd", "127.0.0.1:0"))
+                    program, directory.resolve("b"), "--nbd", "127.0.0.1:0"))
             .field("nbd");
     proxy = closeAfterTest(new TcpProxy(server));
     other = node(otherProgram, "n1", zookeeper, server);

@@ -24,7 +24,7 @@ import java.util.UUID;
 
 /**
  * A file that is exported by an in-process disk server, which rejects fenced nodes. A test can make
- * the disk fail.
+ * the disk fail. The port has no TLS, because nodes of earlier releases use it too.
  */
 final class FencingDisk implements AutoCloseable {
   private static final Duration LAST_REQUESTS = Duration.ofSeconds(5);
@@ -42,7 +42,7 @@ final class FencingDisk implements AutoCloseable {
             Path.of(file + ".fences"), new UUID(1, 2), false, Ticker.systemTicker(), LAST_REQUESTS);
     server =
         NbdServer.start(
-            NbdServerConfig.on(new Endpoint.Tcp("127.0.0.1", 0)),
+            NbdServerConfig.on(new Endpoint.Tcp("127.0.0.1", 0)).withInsecure(true),
             exports,
             Optional.of(fences),
             Env.system());

@@ -76,8 +76,7 @@ final class LibnbdCertificates {
         "--tls-key",
         directory.resolve("server-key.pem"),
         "--tls-ca",
-        authority(),
-        "--tls-client-certs");
+        authority());
   }
 
   /** Returns the options for a command or node that accesses disks over TLS. */

@@ -53,6 +53,7 @@ class NodeIT {
       "unix:" + directory.resolve("nbd.sock"),
       "--nbd",
       "127.0.0.1:0",
+      "--insecure=nbd", // One test sends raw bytes to the port.
       "--assemble",
       MemberFiles.assemble("m", disks)
     };

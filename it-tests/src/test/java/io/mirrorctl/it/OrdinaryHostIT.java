@@ -68,7 +68,7 @@ class OrdinaryHostIT {
                 ip address add dev eth0 192.0.2.2/24
                 ip address add dev eth0 192.0.2.102/24
                 truncate -s 16M a
-                serve "$@" serve-disk a --name a --nbd 192.0.2.102:10810 --allow 192.0.2.102
+                serve "$@" serve-disk a --name a --nbd 192.0.2.102:10810 --allow 192.0.2.102 --insecure nbd
                 nbdinfo --size nbd://192.0.2.102:10810/a
                 unshare --net sh -ec "
                   nsenter --net --target $$ ip link set eth1 netns \\$\\$
@@ -89,7 +89,7 @@ class OrdinaryHostIT {
             ip address add dev eth0 %1$s
             ip address add dev eth0 %2$s
             truncate -s 16M a b
-            serve "$@" serve-disk a --name a --nbd '%3$s:10810' --allow %4$s
+            serve "$@" serve-disk a --name a --nbd '%3$s:10810' --allow %4$s --insecure nbd
             "$@" create vol 'nbd://%3$s:10810/a' b
             """
                 .formatted(first, second, server, allowed))
@@ -139,9 +139,9 @@ class OrdinaryHostIT {
             truncate -s 16M xfs/a
             qemu-io -f raw xfs/a -c 'write -P 1 0 1M'
             cp --reflink=always xfs/a xfs/copy
-            serve "$@" serve-disk xfs/a --force --name a --nbd 127.0.0.1:10810
-            nbdinfo nbd://127.0.0.1:10810/a | grep -x '.*block_size_minimum: 512'
-            qemu-io -f raw nbd://127.0.0.1:10810/a -c 'write -P 2 512 512' -c 'write -f -P 3 8704 512' \\
+            serve "$@" serve-disk xfs/a --force --name a --nbd unix:a.nbd
+            nbdinfo nbd+unix:///a?socket=a.nbd | grep -x '.*block_size_minimum: 512'
+            qemu-io -f raw nbd+unix:///a?socket=a.nbd -c 'write -P 2 512 512' -c 'write -f -P 3 8704 512' \\
               -c 'read -P 1 0 512' -c 'read -P 2 512 512' -c 'read -P 1 1024 7680' -c 'read -P 3 8704 512'
             qemu-io -r -f raw xfs/copy -c 'read -P 1 0 1M'
             """)

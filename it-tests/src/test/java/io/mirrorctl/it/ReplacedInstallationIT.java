@@ -103,7 +103,14 @@ class ReplacedInstallationIT {
     Tool.of("bash", "-ec", INSTALL, "-", home, System.getProperty("java.home")).run();
 
     try (Background server =
-        start(home, "serve-disk", disk, "--nbd", "127.0.0.1:0", "--allow", "127.0.0.2")) {
+        start(
+            home,
+            "serve-disk",
+            disk,
+            "--nbd=127.0.0.1:0",
+            "--insecure=nbd",
+            "--allow",
+            "127.0.0.2")) {
       server.await("the server", () -> server.log().contains(" state="));
       awaitPinnedFiles(server);
 

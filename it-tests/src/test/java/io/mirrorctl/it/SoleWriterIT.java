@@ -63,8 +63,15 @@ class SoleWriterIT {
     MemberFiles.mirrorctl("create", "m", a, b, "--cluster=c", "--checksums", "--assume-clean")
         .run();
     zookeeper = closeAfterTest(SharedArrayNodes.zookeeper(directory.resolve("zk")));
-    local = closeAfterTest(DiskServerProcess.start(a, "--nbd=127.0.0.1:0", "--http=127.0.0.1:0"));
-    remote = closeAfterTest(DiskServerProcess.start(b, "--nbd=127.0.0.2:0", "--http=127.0.0.1:0"));
+    local = serve(a, "127.0.0.1");
+    remote = serve(b, "127.0.0.2");
+  }
+
+  /** Starts a server without TLS, which a node of an earlier release uses too. */
+  private DiskServerProcess serve(Path disk, String host) {
+    return closeAfterTest(
+        DiskServerProcess.start(
+            disk, "--nbd=" + host + ":0", "--insecure=nbd", "--http=127.0.0.1:0"));
   }
 
   private NodeProcess startNode(List<String> program, String name) {

@@ -92,11 +92,8 @@ public final class TestTls {
         "--disk-tls-ca=" + authority());
   }
 
-  /**
-   * Returns the {@code NAME=VALUE} of the environment variable with which a process uses {@link
-   * #client} even for {@code nbd://} URLs.
-   */
-  public static String policyVariable() {
-    return "MIRRORCTL_CLIENT_TLS=" + directory().resolve("policy");
+  /** Returns a {@link ClientTlsPolicy} file that applies {@link #client} to {@code nbd://} URLs. */
+  public static Path policy() {
+    return directory().resolve("policy");
   }
 }

@@ -12,7 +12,9 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.nbd.NbdProtocolConstants;
+import io.mirrorctl.nbd.NbdTls;
 import io.mirrorctl.nbd.RawClient;
+import io.mirrorctl.nbd.TestTls;
 import io.mirrorctl.net.Endpoint;
 import java.io.IOException;
 import java.net.StandardProtocolFamily;
@@ -70,6 +72,27 @@ class NbdServerTest {
       serves(addresses.get(3));
     }
     assertThat(directory).isEmptyDirectory();
+  }
+
+  @Test
+  void aPortWithoutClientCertificatesIsRefusedAndNothingStaysOpen() throws IOException {
+    NbdTls mutual = TestTls.server();
+    Path certificate = mutual.certificates().orElseThrow();
+    Path key = mutual.key().orElseThrow();
+    var config =
+        NbdServerConfig.on(
+            new Endpoint.Unix(directory.resolve("s")), Endpoint.parse("127.0.0.1:0"));
+    for (NbdTls tls :
+        List.of(
+            NbdTls.OFF,
+            NbdTls.of(NbdTls.Mode.ALLOW, certificate, key),
+            NbdTls.of(NbdTls.Mode.REQUIRE, certificate, key))) {
+      assertThatThrownBy(() -> NbdServer.start(config.withTls(tls), exports).close())
+          .isInstanceOf(IOException.class)
+          .hasMessageContaining("127.0.0.1:0 would let clients without a certificate");
+      assertThat(directory).isEmptyDirectory();
+    }
+    NbdServer.start(config.withTls(mutual), exports).close();
   }
 
   @Test

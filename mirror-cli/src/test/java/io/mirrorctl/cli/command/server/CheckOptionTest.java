@@ -2,15 +2,19 @@ package io.mirrorctl.cli.command.server;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.cli.command.Cli;
 import io.mirrorctl.cli.command.Mirrorctl;
 import java.io.IOException;
 import java.io.PrintWriter;
 import java.io.Writer;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.List;
 import java.util.UUID;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 
 /** Tests the option with which {@code upgrade} checks the settings of a server. */
 class CheckOptionTest {
@@ -37,6 +41,33 @@ class CheckOptionTest {
     assertThat(check(command + " --rebuild-wait soon")).isEqualTo(2);
     assertThat(check("serve-disk " + disk)).isEqualTo(2);
     assertThat(directory.toFile().list()).containsExactly("disk");
+  }
+
+  @ParameterizedTest
+  @CsvSource({
+    "--nbd 127.0.0.1:0, false",
+    "--nbd unix:/run/s --nbd [::1]:0, false",
+    "--nbd 127.0.0.1:0 --allow 127.0.0.1, false",
+    "--nbd 127.0.0.1:0 --tls-cert c --tls-key k, false",
+    "--nbd 127.0.0.1:0 --tls-cert c --tls-key k --tls allow, false",
+    "'--nbd 127.0.0.1:0 --insecure iscsi,zookeeper', false",
+    "--nbd unix:/run/s, true",
+    "--nbd 127.0.0.1:0 --tls-cert c --tls-key k --tls-ca a, true",
+    "--nbd 127.0.0.1:0 --tls-cert c --tls-key k --tls-ca a --tls-client-certs, true",
+    "--nbd 127.0.0.1:0 --tls-cert c --tls-key k --tls allow --insecure nbd, true",
+    "'--nbd 127.0.0.1:0 --insecure iscsi,nbd', true"
+  })
+  void aPortNeedsClientCertificatesOrTheOptOut(String options, boolean usable) throws IOException {
+    for (String server :
+        List.of(
+            "node --name n1",
+            "serve-disk " + Files.createFile(directory.resolve("disk")),
+            "serve-disk %s --pool-uuid %s".formatted(directory, new UUID(1, 2)))) {
+      Cli.Run run = Cli.run((Object[]) "%s %s --check".formatted(server, options).split(" ", -1));
+
+      assertThat(run.code()).as(run.err()).isEqualTo(usable ? 0 : 2);
+      assertThat(run.err().contains("--insecure nbd")).isEqualTo(!usable);
+    }
   }
 
   @Test
