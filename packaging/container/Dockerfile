@@ -9,7 +9,7 @@ FROM ${BASE}
 
 RUN echo mirrorctl:x:10809: >> /etc/group \
  && echo mirrorctl:x:10809:10809::/var/lib/mirrorctl:/bin/bash >> /etc/passwd \
- && install -d -o mirrorctl -g mirrorctl -m 700 /var/lib/mirrorctl /run/mirrorctl /disks
+ && install -d -o mirrorctl -g mirrorctl -m 700 /var/lib/mirrorctl /run/mirrorctl /disks /secrets
 
 COPY mirror-cli/target/lib /opt/mirrorctl/lib
 COPY packaging/container/health mirror-cli/bin/mirrorctl /opt/mirrorctl/bin/

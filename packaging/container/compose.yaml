@@ -3,7 +3,10 @@
 #       'truncate -s 1G /disks/a /disks/b && mirrorctl create vol /disks/a /disks/b --cluster lab --assume-clean'
 #   docker compose up -d
 #   docker compose exec n1 mirrorctl status
-# The array is available at nbd://127.0.0.1:10809/vol, and through the other nodes at ports 10810 and 10811.
+# The array is available at port 10809, and through the other nodes at ports 10810 and 10811. Clients need a certificate:
+#   docker compose cp n1:/secrets/client pki
+#   qemu-img info --object tls-creds-x509,id=tls,endpoint=client,dir=pki \
+#       --image-opts driver=nbd,host=localhost,port=10809,export=vol,tls-creds=tls
 x-zookeeper: &zookeeper
   image: ${ZOOKEEPER_IMAGE:-zookeeper:3.9}
   restart: on-failure
@@ -16,9 +19,16 @@ x-node: &node
   restart: on-failure
   stop_grace_period: 150s
   networks: [clients, ensemble]
-  volumes: ["disks:/disks", "state:/var/lib/mirrorctl", "./node.yaml:/etc/mirrorctl/node.yaml:ro"]
+  depends_on: {secrets: {condition: service_completed_successfully}}
+  volumes: ["disks:/disks", "state:/var/lib/mirrorctl", "secrets:/secrets:ro", "./node.yaml:/etc/mirrorctl/node.yaml:ro"]
 
 services:
+  secrets:
+    image: ${MIRRORCTL_IMAGE:-mirrorctl}
+    entrypoint: [bash, /create-secrets]
+    command: ["node,n1,n2,n3,localhost,127.0.0.1"]
+    volumes: ["secrets:/secrets", "./create-secrets:/create-secrets:ro"]
+
   zk1:
     <<: *zookeeper
     environment: {ZOO_MY_ID: "1"}
@@ -49,4 +59,5 @@ networks:
 
 volumes:
   disks:
+  secrets:
   state:

@@ -1,6 +1,11 @@
 # Runs two nodes that share the array "vol" on Kubernetes. Set the image, the ZooKeeper servers and the disks, and run:
+#   mirrorctl certificates pki node,mirrorctl-0.mirrorctl,mirrorctl-1.mirrorctl disk-a disk-b
+#   kubectl create secret generic mirrorctl --from-file pki/ca.pem --from-file pki/node.pem \
+#       --from-literal "zookeeper.user=mirror:$(head -c 24 /dev/urandom | base64)"
 #   kubectl apply -f statefulset.yaml
-#   kubectl exec mirrorctl-0 -- mirrorctl create vol nbd://disk-a:10810 nbd://disk-b:10810 --cluster lab
+#   kubectl exec mirrorctl-0 -- mirrorctl create vol nbds://disk-a:10810 nbds://disk-b:10810 --cluster lab \
+#       --disk-tls-ca /secrets/ca.pem --disk-tls-cert /secrets/node.pem --disk-tls-key /secrets/node.pem
+# The disk servers and every client need a certificate from the same directory; see docs/manual-setup.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -9,13 +14,20 @@ data:
   node.yaml: |
     cluster: lab
     zookeeper: zookeeper:2181
-    nbd: 0.0.0.0:10809 # every pod can write to the array; see docs/manual-setup.md
+    zookeeper-user: /secrets/zookeeper.user
+    nbd: 0.0.0.0:10809
+    tls-cert: /secrets/node.pem
+    tls-key: /secrets/node.pem
+    tls-ca: /secrets/ca.pem
+    disk-tls-cert: /secrets/node.pem
+    disk-tls-key: /secrets/node.pem
+    disk-tls-ca: /secrets/ca.pem
     arrays:
       - name: vol
-        disks: ["nbd://disk-a:10810", "nbd://disk-b:10810"] # these hosts run mirrorctl serve-disk
+        disks: ["nbds://disk-a:10810", "nbds://disk-b:10810"] # these hosts run mirrorctl serve-disk
 ---
 apiVersion: v1
-kind: Service # gives each node a URL such as nbd://mirrorctl-0.mirrorctl/vol
+kind: Service # gives each node a URL such as nbds://mirrorctl-0.mirrorctl/vol
 metadata:
   name: mirrorctl
 spec:
@@ -90,6 +102,8 @@ spec:
           volumeMounts:
             - name: config
               mountPath: /etc/mirrorctl
+            - name: secrets
+              mountPath: /secrets
             - name: state
               mountPath: /var/lib/mirrorctl
             - name: run
@@ -98,6 +112,10 @@ spec:
         - name: config
           configMap:
             name: mirrorctl
+        - name: secrets
+          secret:
+            secretName: mirrorctl
+            defaultMode: 0440
         - name: run
           emptyDir: {}
   volumeClaimTemplates:

@@ -1,6 +1,14 @@
 cluster: lab
 zookeeper: zk1:2181,zk2:2181,zk3:2181
-nbd: [0.0.0.0:10809, "unix:/run/mirrorctl/nbd.sock"]
+zookeeper-user: /secrets/zookeeper.user
+fence: none # nbdkit does not fence
+nbd: 0.0.0.0:10809
+tls-cert: /secrets/node.pem
+tls-key: /secrets/node.pem
+tls-ca: /secrets/ca.pem
+disk-tls-cert: /secrets/node.pem
+disk-tls-key: /secrets/node.pem
+disk-tls-ca: /secrets/ca.pem
 arrays:
   - name: vol
-    disks: ["nbd://disk-a:10810", "nbd://disk-b:10810"]
+    disks: ["nbds://disk-a:10810", "nbd://disk-b:10810"]

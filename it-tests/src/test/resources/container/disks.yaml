@@ -10,9 +10,16 @@ x-node: &node
   init: true
   restart: on-failure
   networks: [clients, ensemble, storage-a, storage-b]
-  volumes: ["./disks-node.yaml:/etc/mirrorctl/node.yaml:ro"]
+  depends_on: {secrets: {condition: service_completed_successfully}}
+  volumes: ["secrets:/secrets:ro", "./disks-node.yaml:/etc/mirrorctl/node.yaml:ro"]
 
 services:
+  secrets:
+    image: ${MIRRORCTL_IMAGE}
+    entrypoint: [bash, /create-secrets]
+    command: ["node,localhost,disk-a,disk-b"]
+    volumes: ["secrets:/secrets", "../../../../../packaging/container/create-secrets:/create-secrets:ro"]
+
   zk1:
     <<: *zookeeper
     environment: {ZOO_MY_ID: "1"}
@@ -27,9 +34,10 @@ services:
     image: ${MIRRORCTL_IMAGE}
     init: true
     restart: on-failure
-    command: [serve-disk, /disks/a, --nbd, "0.0.0.0:10810"]
+    command: [serve-disk, /disks/a, --nbd, "0.0.0.0:10810", --tls-cert=/secrets/node.pem, --tls-key=/secrets/node.pem, --tls-ca=/secrets/ca.pem]
     networks: [storage-a]
-    volumes: ["disks:/disks"]
+    depends_on: {secrets: {condition: service_completed_successfully}}
+    volumes: ["disks:/disks", "secrets:/secrets:ro"]
   disk-b:
     image: ${NBDKIT_IMAGE}
     init: true
@@ -62,3 +70,4 @@ networks:
 
 volumes:
   disks:
+  secrets:

@@ -10,9 +10,16 @@ x-node: &node
   init: true
   restart: on-failure
   networks: [clients, ensemble, storage-a, storage-b]
-  volumes: ["./disks-node.yaml:/etc/mirrorctl/node.yaml:ro"]
+  depends_on: {secrets: {condition: service_completed_successfully}}
+  volumes: ["secrets:/secrets:ro", "./hosts-node.yaml:/etc/mirrorctl/node.yaml:ro"]
 
 services:
+  secrets:
+    image: ${MIRRORCTL_IMAGE}
+    entrypoint: [bash, /create-secrets]
+    command: ["node,localhost,disk-a,disk-b"]
+    volumes: ["secrets:/secrets", "../../../../../packaging/container/create-secrets:/create-secrets:ro"]
+
   zk1:
     <<: *zookeeper
     environment: {ZOO_MY_ID: "1"}
@@ -27,16 +34,18 @@ services:
     image: ${MIRRORCTL_IMAGE}
     init: true
     restart: on-failure
-    command: [serve-disk, /disks/a, --nbd, "0.0.0.0:10810"]
+    command: [serve-disk, /disks/a, --nbd, "0.0.0.0:10810", --tls-cert=/secrets/node.pem, --tls-key=/secrets/node.pem, --tls-ca=/secrets/ca.pem]
     networks: [storage-a]
-    volumes: ["disks:/disks"]
+    depends_on: {secrets: {condition: service_completed_successfully}}
+    volumes: ["disks:/disks", "secrets:/secrets:ro"]
   disk-b:
     image: ${MIRRORCTL_IMAGE}
     init: true
     restart: on-failure
-    command: [serve-disk, /disks/b, --nbd, "0.0.0.0:10810"]
+    command: [serve-disk, /disks/b, --nbd, "0.0.0.0:10810", --tls-cert=/secrets/node.pem, --tls-key=/secrets/node.pem, --tls-ca=/secrets/ca.pem]
     networks: [storage-b]
-    volumes: ["disks:/disks"]
+    depends_on: {secrets: {condition: service_completed_successfully}}
+    volumes: ["disks:/disks", "secrets:/secrets:ro"]
 
   n1:
     <<: *node
@@ -59,3 +68,4 @@ networks:
 
 volumes:
   disks:
+  secrets:

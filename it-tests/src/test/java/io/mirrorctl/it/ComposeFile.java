@@ -29,7 +29,9 @@ record ComposeFile(
   private static final Set<String> KNOWN =
       Set.of(
           "image",
+          "entrypoint",
           "command",
+          "depends_on",
           "environment",
           "networks",
           "volumes",
@@ -44,16 +46,19 @@ record ComposeFile(
    * @param volumes the volumes, as {@code source:target} or {@code source:target:ro}
    * @param ports the container's published ports, as {@code address:port:port}
    * @param init whether a small init process reaps the other processes and forwards signals to them
+   * @param prerequisites the services that must have exited successfully before this one starts
    */
   record Service(
       String name,
       String image,
+      ImmutableList<String> entrypoint,
       ImmutableList<String> command,
       ImmutableMap<String, String> environment,
       ImmutableList<String> networks,
       ImmutableList<String> volumes,
       ImmutableList<String> ports,
-      boolean init) {}
+      boolean init,
+      ImmutableList<String> prerequisites) {}
 
   /**
    * Reads a compose file.
@@ -87,22 +92,29 @@ record ComposeFile(
     if (!KNOWN.containsAll(keys.keySet())) {
       throw new AssertionError("%s has keys besides %s: %s".formatted(name, KNOWN, keys.keySet()));
     }
-    if (!"on-failure".equals(keys.get("restart"))) {
+    if (!keys.containsKey("entrypoint") && !"on-failure".equals(keys.get("restart"))) {
       throw new AssertionError(name + " is not started again when it fails");
     }
     var environment = ImmutableMap.<String, String>builder();
     if (keys.containsKey("environment")) {
       map(keys.get("environment")).forEach((k, v) -> environment.put(k.toString(), v.toString()));
     }
+    Map<?, ?> prerequisites = map(keys.getOrDefault("depends_on", Map.of()));
+    if (!prerequisites.values().stream()
+        .allMatch(Map.of("condition", "service_completed_successfully")::equals)) {
+      throw new AssertionError(name + " has an unknown kind of dependency");
+    }
     return new Service(
         name,
         keys.get("image").toString(),
+        words(keys.get("entrypoint")),
         words(keys.get("command")),
         environment.buildOrThrow(),
         words(keys.get("networks")),
         words(keys.get("volumes")),
         words(keys.get("ports")),
-        Boolean.TRUE.equals(keys.get("init")));
+        Boolean.TRUE.equals(keys.get("init")),
+        words(List.copyOf(prerequisites.keySet())));
   }
 
   private static Map<?, ?> map(Object value) {

@@ -60,8 +60,16 @@ final class ContainerNodes extends SoakNodeConnections {
       throws IOException {
     var nodes = new ContainerNodes(directory, compose, sessionTimeout);
     try {
+      List<String> prerequisites =
+          compose.services().values().stream()
+              .flatMap(service -> service.prerequisites().stream())
+              .toList();
       for (Service service : compose.services().values()) {
-        nodes.containers.put(service.name(), nodes.container(service));
+        if (prerequisites.contains(service.name())) {
+          nodes.runToCompletion(service);
+        } else {
+          nodes.containers.put(service.name(), nodes.container(service));
+        }
       }
       Startables.deepStart(nodes.containers.values()).join();
       return nodes;
@@ -71,7 +79,20 @@ final class ContainerNodes extends SoakNodeConnections {
     }
   }
 
-  private ServiceContainer container(Service service) throws IOException {
+  private void runToCompletion(Service service) throws IOException {
+    List<Object> command = new ArrayList<>(List.of("docker", "run", "--rm", "--network=none"));
+    binds(service).forEach(bind -> command.add("--volume=" + bind));
+    if (!user().isEmpty()) {
+      command.add("--user=" + user());
+    }
+    List<String> words = service.entrypoint();
+    command.addAll(List.of("--entrypoint=" + words.getFirst(), service.image()));
+    command.addAll(words.subList(1, words.size()));
+    command.addAll(service.command());
+    Tool.of(command).run();
+  }
+
+  private List<Bind> binds(Service service) throws IOException {
     List<Bind> binds = new ArrayList<>();
     for (String volume : service.volumes()) {
       String[] parts = volume.split(":", -1);
@@ -85,6 +106,11 @@ final class ContainerNodes extends SoakNodeConnections {
               new Volume(parts[1]),
               parts.length > 2 ? AccessMode.ro : AccessMode.rw));
     }
+    return binds;
+  }
+
+  private ServiceContainer container(Service service) throws IOException {
+    List<Bind> binds = binds(service);
     List<String> command = new ArrayList<>(service.command());
     if (service.name().startsWith("n")) {
       command.addAll(List.of("--session-timeout", sessionTimeout.toSeconds() + "s"));
@@ -126,7 +152,12 @@ final class ContainerNodes extends SoakNodeConnections {
 
   @Override
   protected Path nbdSocket(int node) {
-    return directory.resolve(name(node)).resolve("nbd.sock");
+    return directory.resolve(name(node)).resolve("node.sock.d/nbd");
+  }
+
+  /** Returns the directory with the certificate of a client, in the layout of libnbd. */
+  Path clientCertificates() {
+    return directory.resolve("secrets/client");
   }
 
   ServiceContainer service(String name) {

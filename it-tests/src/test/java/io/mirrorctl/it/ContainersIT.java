@@ -170,8 +170,8 @@ class ContainersIT {
   }
 
   /**
-   * Writes with fio through the published port of one node, and verifies the data through the port
-   * of another node.
+   * Writes with fio through one node, and verifies the data through another. fio cannot be given a
+   * certificate, so another client checks the published port.
    */
   private static void writeAndVerifyWithFio(ContainerNodes nodes, SplittableGenerator random)
       throws InterruptedException {
@@ -181,20 +181,30 @@ class ContainersIT {
           int seed = random.nextInt(1, Integer.MAX_VALUE);
           int writer = random.nextInt(nodes.count());
           int reader = (writer + 1) % nodes.count();
-          return fio(nodes.node(writer), seed, "--do_verify=0", "--end_fsync=1")
-              && fio(nodes.node(reader), seed, "--verify_only");
+          return fio(nodes.uri(writer), seed, "--do_verify=0", "--end_fsync=1")
+              && fio(nodes.uri(reader), seed, "--verify_only")
+              && servesAtItsPort(nodes, reader);
         });
   }
 
+  /** Returns whether a client with a certificate is served. One without must be refused. */
+  private static boolean servesAtItsPort(ContainerNodes nodes, int node) {
+    String export =
+        "://localhost:%d/%s".formatted(nodes.node(node).publishedPort(), ContainerNodes.ARRAY);
+    assertThat(Tool.of("nbdinfo", "--size", "nbd" + export).runUnchecked().status()).isNotZero();
+    String uri = "nbds%s?tls-certificates=%s".formatted(export, nodes.clientCertificates());
+    return Tool.of("nbdinfo", "--size", uri).runUnchecked().status() == 0;
+  }
+
   /** Runs fio, and returns whether the node served the whole run. */
-  private static boolean fio(ServiceContainer node, int seed, String... more) {
+  private static boolean fio(String uri, int seed, String... more) {
     List<Object> command =
         new ArrayList<>(
             List.of(
                 "fio",
                 "--name=containers",
                 "--ioengine=nbd",
-                "--uri=nbd://localhost:%d/%s".formatted(node.publishedPort(), ContainerNodes.ARRAY),
+                "--uri=" + uri,
                 "--rw=randwrite",
                 "--bs=16k",
                 "--iodepth=8",
