@@ -9,9 +9,11 @@ disks:
   - /srv/mirrorctl/*.img
 #  - /dev/disk/by-id/wwn-*
 
-# To share arrays with other nodes, set the cluster name and the ZooKeeper servers.
+# To share arrays with other nodes, set the cluster name, the ZooKeeper servers, and a file with the line
+# USER:PASSWORD, which is the same on all nodes.
 #cluster: lab
 #zookeeper: 10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181
+#zookeeper-user: /etc/mirrorctl/zookeeper.user
 
 # The node assembles these arrays automatically. "mirrorctl create" and "mirrorctl examine" print the UUID.
 #arrays:

@@ -52,6 +52,9 @@ class ManualIT {
       trap 'echo "failed: $BASH_COMMAND"' ERR
       """;
 
+  private static final String SERVER_TLS =
+      "--tls-cert /etc/mirrorctl/n1.pem --tls-key /etc/mirrorctl/n1.pem --tls-ca /etc/mirrorctl/ca.pem";
+
   @TempDir(cleanup = CleanupMode.ON_SUCCESS)
   Path directory;
 
@@ -119,7 +122,7 @@ class ManualIT {
 
     assertThat(printed)
         .contains("[2/2] [UU]  slots ", "1+0 records out")
-        .containsPattern("(?m)^vol .*127.0.0.1:10810");
+        .containsPattern("(?m)^vol .*n2.nbd");
   }
 
   @Test
@@ -132,7 +135,9 @@ class ManualIT {
         runInShell(
             "truncate -s 64M /dev/disk/by-id/NEW /dev/disk/by-id/OLD",
             "mkfs.ext4 -q /dev/disk/by-id/OLD",
-            "mirrorctl node --name n1 --nbd 10.0.0.1:10809 --nbd 10.0.0.2:10809 > n1.log 2>&1 &",
+            "mirrorctl certificates /etc/mirrorctl n1,10.0.0.1,10.0.0.2 app",
+            "mirrorctl node --name n1 --nbd 10.0.0.1:10809 --nbd 10.0.0.2:10809 %s > n1.log 2>&1 &"
+                .formatted(SERVER_TLS),
             "ready n1.log",
             Manual.block("whole-disks.md", "create vol missing"),
             Manual.block("mounting.md", "mkfs.ext4"),
@@ -146,7 +151,7 @@ class ManualIT {
             "mirrorctl detach vol",
             "truncate -s 128M /dev/disk/by-id/NEW /dev/disk/by-id/OLD",
             "mirrorctl grow vol --size max --wait",
-            Manual.block("manual-setup.md", "attach vol --nbd 10"),
+            Manual.block("manual-setup.md", "attach vol --nbd nbds"),
             // The file system is unmounted, because an online resize needs CAP_SYS_RESOURCE, which
             // containers lack. AttachIT covers XFS.
             "e2fsck -fp /run/mirrorctl/attach/vol/device",
@@ -178,7 +183,9 @@ class ManualIT {
         runInShell(
             Manual.block("manual-setup.md", "examples/node.yaml"),
             Manual.block("monitoring.md", "mail-event"),
-            "mirrorctl node --name n1 --nbd 127.0.0.1:10809 --http :9809 > n1.log 2>&1 &",
+            "mirrorctl certificates /etc/mirrorctl n1",
+            "mirrorctl node --name n1 --nbd 127.0.0.1:10809 --http :9809 %s > n1.log 2>&1 &"
+                .formatted(SERVER_TLS),
             "ready n1.log",
             "cat n1.log");
 
@@ -190,31 +197,24 @@ class ManualIT {
   }
 
   @Test
-  void aNodeUsesADiskServerWithTlsAndOneWithout() throws IOException {
-    HostPrerequisites.requirePrograms("openssl");
+  void aNodeUsesADiskServer() throws IOException {
     String disk = "/dev/disk/by-id/wwn-0x5000c500a1b2c3d4";
 
     String printed =
         runInShell(
             "truncate -s 16M %s other".formatted(disk),
             "mirrorctl create vol %s other --assume-clean".formatted(disk),
-            "cd /etc/mirrorctl",
-            Manual.block("manual-setup.md", "-subj /CN=storage"),
-            Manual.block("manual-setup.md", "--tls-client-certs").strip()
+            Manual.block("manual-setup.md", "mirrorctl certificates"),
+            "cp pki/*.pem /etc/mirrorctl; cd /etc/mirrorctl",
+            Manual.block("manual-setup.md", "mirrorctl serve-disk").strip()
                 + " > ../../tls.log 2>&1 &",
             "cd ../..",
             "ready tls.log",
-            Manual.block("manual-setup.md", "10810 --allow")
-                    .strip()
-                    .replace(disk, "other")
-                    .replace(".7:", ".8:")
-                + " > plain.log 2>&1 &",
-            "ready plain.log",
             "cat > n2.yaml << END\n%sEND"
                 .formatted(Manual.block("manual-setup.md", "disk-tls-ca:")),
             "mirrorctl node --config n2.yaml --name n2 > n2.log 2>&1 &",
             "ready n2.log",
-            "mirrorctl assemble vol 'nbds://10.0.0.7:10810?tls-hostname=n1' nbd://10.0.0.8:10810");
+            "mirrorctl assemble vol nbds://10.0.0.7:10810 other");
 
     assertThat(printed).contains("2 of 2 members in sync");
   }
@@ -230,7 +230,7 @@ class ManualIT {
         runInShell(
             "truncate -s 16M a b",
             "mirrorctl create vol a b --cluster lab --assume-clean",
-            "mirrorctl node --cluster lab --name n1 --embedded-zookeeper zk --iscsi 10.0.0.9"
+            "mirrorctl node --cluster lab --name n1 --embedded-zookeeper zk --iscsi 10.0.0.9 --fence none"
                 + " --coherent --assemble vol=a,b > n1.log 2>&1 &",
             "ready n1.log",
             Manual.block("iscsi.md", "shared vol"),
@@ -265,7 +265,7 @@ class ManualIT {
   @Test
   void confirmLocatesAnAddedDiskThatHasADifferentPathOnAnotherNode() throws IOException {
     HostPrerequisites.requireRoot();
-    String node = "mirrorctl node --cluster lab --assemble vol=a,b";
+    String node = "mirrorctl node --cluster lab --fence none --assemble vol=a,b";
     String withoutIt =
         Mounts.shellInNewNamespace("mount -t tmpfs none only1 && exec \"$@\"").stream()
             .map(ShellQuoter::quote)

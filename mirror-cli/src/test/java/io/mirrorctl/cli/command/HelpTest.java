@@ -128,7 +128,7 @@ class HelpTest {
           NodeConfigFile.read(
               file, Mirrorctl.commandLine().getSubcommands().get("node").getCommandSpec());
 
-      assertThat(read.settings()).hasSize(4);
+      assertThat(read.settings()).hasSize(5);
       assertThat(read.scan().arrays()).hasSize(1);
     } finally {
       Files.delete(file);

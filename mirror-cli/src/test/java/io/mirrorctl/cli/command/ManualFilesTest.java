@@ -39,8 +39,13 @@ class ManualFilesTest {
 
   @BeforeAll
   static void makeCertificates() throws Exception {
-    HostPrerequisites.requirePrograms("openssl");
-    assertThat(shell(Manual.block("manual-setup.md", "-subj /CN=storage"), etc, Map.of())).isZero();
+    String command = Manual.block("manual-setup.md", "mirrorctl certificates").strip();
+    String[] words =
+        command.replace("mirrorctl ", "").replace("pki", etc.toString()).split(" ", -1);
+    // Each certificate takes a process, and the files on these pages need only that of the first
+    // host.
+    assertThat(Cli.run(words[0], words[1], words[2]).code()).isZero();
+    Files.writeString(etc.resolve("zookeeper.user"), "mirror:a long secret\n");
     Files.copy(etc.resolve("n1.pem"), etc.resolve("host.pem"));
     Files.copy(etc.resolve("ca.pem"), etc.resolve("cluster-ca.pem"));
     Path secret = Files.writeString(etc.resolve("host2.secret"), "sixteen-letters!");

@@ -27,7 +27,7 @@ public final class DemoCommand extends Subcommand {
 
         truncate -s 1G a.img b.img
         mirrorctl create vol a.img b.img
-        mirrorctl node --name n1 --nbd 127.0.0.1:10809 --assemble vol=a.img,b.img
+        mirrorctl node --name n1 --nbd unix:n1.nbd --assemble vol=a.img,b.img
 
       mirrorctl help mounting explains how to put a file system on it.
       """;

@@ -17,7 +17,7 @@ import picocli.CommandLine.Parameters;
 @Command(
     name = "certificates",
     description = {
-      "Create certificates for hosts that are configured without setup.",
+      "Create certificates for manually configured hosts.",
       "The command creates an authority in DIR, unless one is there, and the file NAME.pem with a"
           + " private key and a certificate for each NAME. Copy ca.pem and its own file to each"
           + " host. Anyone who has ca.secret can issue more certificates. Repeat the command to add"
