@@ -43,6 +43,8 @@ public final class Background implements AutoCloseable {
     var builder = new ProcessBuilder(command);
     builder.environment().put("LC_ALL", "C.UTF-8");
     builder.environment().put("XDG_STATE_HOME", log.resolveSibling(".state").toString());
+    // Most members in these tests are plain files. An explicit --fence takes precedence.
+    builder.environment().put("MIRRORCTL_FENCE", "none");
     builder
         .redirectErrorStream(true)
         .redirectOutput(ProcessBuilder.Redirect.appendTo(log.toFile()));

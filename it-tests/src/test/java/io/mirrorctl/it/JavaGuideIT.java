@@ -40,7 +40,7 @@ class JavaGuideIT {
           EmbeddedMirror.main(new String[] {"one.img", "two.img"});
           EmbeddedMirror.main(new String[] {"one.img", "two.img"});
           try (var server = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(Path.of("zk")));
-              var node = MirrorNode.join(ClusterConfig.of("c", "n1", server.connectString()))) {
+              var node = MirrorNode.join(ClusterConfig.of("c", "n1", server.connectString()).withoutFencing())) {
             String[] args = {server.connectString(), "a.img", "b.img"};
             Files.write(Path.of("a.img"), new byte[32 << 20]);
             Files.write(Path.of("b.img"), new byte[32 << 20]);

@@ -47,7 +47,7 @@ class ModulePathIT {
           Files.write(Path.of("a.img"), new byte[32 << 20]);
           Files.write(Path.of("b.img"), new byte[32 << 20]);
           try (var server = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(Path.of("zk")));
-              var node = MirrorNode.join(ClusterConfig.of("c", "n1", server.connectString()))) {
+              var node = MirrorNode.join(ClusterConfig.of("c", "n1", server.connectString()).withoutFencing())) {
             var device = node.create(NewArray.of("vol", "a.img", "b.img").withAssumeClean());
             device.write(0, ByteBuffer.allocate(4096).putInt(0, 42));
             ByteBuffer data = ByteBuffer.allocate(4096);

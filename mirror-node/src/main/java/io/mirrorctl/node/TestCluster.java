@@ -106,7 +106,8 @@ public final class TestCluster implements AutoCloseable {
           MirrorNode.start(
               NodeConfig.of(
                   ClusterConfig.of(NAME, name, link.connectString())
-                      .withSessionTimeout(sessionTimeout)),
+                      .withSessionTimeout(sessionTimeout)
+                      .withoutFencing()),
               clock.env());
     } catch (IOException | RuntimeException e) {
       link.close();

@@ -95,7 +95,9 @@ class JavaPageTest {
     String b = empty("b.img");
     try (var zookeeper =
             EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
-        var node = MirrorNode.join(ClusterConfig.of("c", "n1", zookeeper.connectString()))) {
+        var node =
+            MirrorNode.join(
+                ClusterConfig.of("c", "n1", zookeeper.connectString()).withoutFencing())) {
       BlockDevice vol = node.create(NewArray.of("vol", a, b).withAssumeClean());
 
       Greeting.main(new String[] {zookeeper.connectString(), a, b});

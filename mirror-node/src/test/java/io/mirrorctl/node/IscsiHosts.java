@@ -112,6 +112,7 @@ final class IscsiHosts implements Closeable {
       disk = all.disk == null ? Optional.empty() : Optional.of(new FaultyDiskPath(all.disk));
       ClusterConfig cluster =
           ClusterConfig.of("test", name, link.connectString())
+              .withoutFencing()
               .withSessionTimeout(all.sessionTimeout);
       node =
           NodeDaemon.start(

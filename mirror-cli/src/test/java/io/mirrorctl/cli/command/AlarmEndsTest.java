@@ -101,7 +101,7 @@ class AlarmEndsTest {
 
   private NodeDaemon join(String name, EmbeddedZooKeeper zookeeper) throws Exception {
     return NodeDaemon.start(
-        NodeConfig.of(ClusterConfig.of("c", name, zookeeper.connectString()))
+        NodeConfig.of(ClusterConfig.of("c", name, zookeeper.connectString()).withoutFencing())
             .withSocket(directory.resolve(name)),
         Env.system());
   }

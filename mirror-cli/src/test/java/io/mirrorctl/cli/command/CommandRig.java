@@ -49,7 +49,8 @@ public final class CommandRig implements AutoCloseable {
   /** Returns the cluster configuration for a node with the given name. */
   public static ClusterConfig cluster(EmbeddedZooKeeper zookeeper, String name) {
     return ClusterConfig.of("c", name, zookeeper.connectString())
-        .withSessionTimeout(SESSION_TIMEOUT);
+        .withSessionTimeout(SESSION_TIMEOUT)
+        .withoutFencing();
   }
 
   public static CommandRig start(ClusterConfig cluster, Path directory, String directoryName)

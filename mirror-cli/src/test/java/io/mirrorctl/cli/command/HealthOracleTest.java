@@ -194,7 +194,8 @@ class HealthOracleTest {
     TcpProxy link = closeAfterTest(new TcpProxy(zookeeper()));
     HealthRig node =
         start(
-            NodeConfig.of(ClusterConfig.of("c", "n1", link.connectString())).withTargets(portal()));
+            NodeConfig.of(ClusterConfig.of("c", "n1", link.connectString()).withoutFencing())
+                .withTargets(portal()));
     node.succeed("assemble", "m", disks.get(0), disks.get(1));
     node.succeed("target", "create", TARGET, "--mode", "active-active");
     disks.forEach(this::hang);
@@ -286,8 +287,8 @@ class HealthOracleTest {
   @Test
   void aDeadNodeIsEjected() throws Exception {
     String zookeeper = zookeeper();
-    HealthRig one = start(NodeConfig.of(ClusterConfig.of("c", "n1", zookeeper)));
-    start(NodeConfig.of(ClusterConfig.of("c", "n2", zookeeper))).node().kill();
+    HealthRig one = start(NodeConfig.of(ClusterConfig.of("c", "n1", zookeeper).withoutFencing()));
+    start(NodeConfig.of(ClusterConfig.of("c", "n2", zookeeper).withoutFencing())).node().kill();
     one.applyFallback(ProblemCode.NODE_DOWN, "n2");
     one.awaitHealthy();
   }
@@ -321,8 +322,8 @@ class HealthOracleTest {
             .map(line -> line.split(" ", 3)[2])
             .toList();
 
-    start(NodeConfig.of(ClusterConfig.of("c", "n1", zookeeper)));
-    NodeConfig second = NodeConfig.of(ClusterConfig.of("c", "n2", zookeeper));
+    start(NodeConfig.of(ClusterConfig.of("c", "n1", zookeeper).withoutFencing()));
+    NodeConfig second = NodeConfig.of(ClusterConfig.of("c", "n2", zookeeper).withoutFencing());
     start(second).node().kill();
     await()
         .atMost(TestTimeout.AFTER)

@@ -31,7 +31,7 @@ class WildcardPortalWarningTest {
       throws Exception {
     var portal = new Endpoint.Tcp(address, 0);
     return NodeDaemon.start(
-        NodeConfig.of(ClusterConfig.of("c", name, zookeeper.connectString()))
+        NodeConfig.of(ClusterConfig.of("c", name, zookeeper.connectString()).withoutFencing())
             .withSocket(directory.resolve(name + ".sock"))
             .withTargets(new TargetConfig(List.of(portal), Optional.empty(), List.of()))
             .withHttp(HttpAddress.parse(":0")),

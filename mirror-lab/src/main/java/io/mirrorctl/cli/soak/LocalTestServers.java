@@ -76,6 +76,8 @@ public final class LocalTestServers implements AutoCloseable {
         cluster,
         "--zookeeper",
         connectString,
+        "--fence",
+        "none",
         "--session-timeout",
         SESSION_TIMEOUT.toSeconds() + "s");
   }

@@ -134,8 +134,11 @@ public final class ClusterAdminOperations {
   /**
    * Sets whether the cluster requires fencing. If fencing is required, no node declares another
    * node dead until a fence command has succeeded. Returns a description of the outcome.
+   *
+   * @param byStorage whether members must be fenced by their storage if no fence command is
+   *     required; otherwise, the cluster opts out of fencing
    */
-  public String requireFencing(boolean required) throws IOException {
+  public String requireFencing(boolean required, boolean byStorage) throws IOException {
     ServiceResult result =
         Await.response(membership.requireFencing(required), "the rule for fencing");
     if (result instanceof ServiceResult.Refused) {
@@ -145,7 +148,15 @@ public final class ClusterAdminOperations {
                   + " restart %s without --fence")
               .formatted(cluster, String.join(" and ", fencing().nodes())));
     }
-    return describeOrThrow(result);
+    String outcome = describeOrThrow(result);
+    new FencingOptOut(membership.store()).set(!required && !byStorage);
+    return byStorage
+        ? "arrays now start only with disk servers or reservations; " + outcome
+        : outcome;
+  }
+
+  public String requireFencing(boolean required) throws IOException {
+    return requireFencing(required, false);
   }
 
   /**
@@ -154,7 +165,8 @@ public final class ClusterAdminOperations {
    */
   public FencingPolicyStatus fencing() throws IOException {
     return FencingPolicyStatus.of(
-        Await.response(membership.diagnostics(), "the rule for fencing"), names::nameOf);
+            Await.response(membership.diagnostics(), "the rule for fencing"), names::nameOf)
+        .withOptOut(new FencingOptOut(membership.store()).isSet());
   }
 
   private String describeOrThrow(ServiceResult result) throws IOException {

@@ -7,6 +7,7 @@ import io.mirrorctl.dlm.member.Heartbeat;
 import io.mirrorctl.dlm.member.MemberSettings;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Optional;
 import java.util.OptionalInt;
@@ -30,6 +31,7 @@ import java.util.regex.Pattern;
  * @param arbiter a shell command that decides whether this node keeps running when other nodes die
  *     or become unreachable
  * @param paths the policy that applies when this node cannot reach a member but the other nodes can
+ * @param unfenced whether this node stores the opt-out of {@link #withoutFencing} when it joins
  */
 public record ClusterConfig(
     String cluster,
@@ -41,7 +43,8 @@ public record ClusterConfig(
     Optional<String> fence,
     boolean reservations,
     Optional<String> arbiter,
-    PathPolicy paths) {
+    PathPolicy paths,
+    boolean unfenced) {
   private static final Pattern CLUSTER_NAME = Pattern.compile("[A-Za-z0-9][A-Za-z0-9._-]{0,63}");
 
   /** The number of lease renewals per session timeout. */
@@ -59,7 +62,34 @@ public record ClusterConfig(
     checkArgument(
         servers.isPresent() != embedded.isPresent(),
         "specify either ZooKeeper servers or an embedded server, but not both");
+
     var _ = heartbeat(sessionTimeout);
+  }
+
+  /** Creates a configuration that does not opt out of fencing. */
+  public ClusterConfig(
+      String cluster,
+      String node,
+      OptionalInt number,
+      Optional<ZooKeeperOptions> servers,
+      Optional<EmbeddedZooKeeper.Options> embedded,
+      Optional<Duration> sessionTimeout,
+      Optional<String> fence,
+      boolean reservations,
+      Optional<String> arbiter,
+      PathPolicy paths) {
+    this(
+        cluster,
+        node,
+        number,
+        servers,
+        embedded,
+        sessionTimeout,
+        fence,
+        reservations,
+        arbiter,
+        paths,
+        false);
   }
 
   /**
@@ -104,6 +134,27 @@ public record ClusterConfig(
    */
   public ClusterConfig withReservations() {
     return copyWith(draft -> draft.reservations = true);
+  }
+
+  /**
+   * Returns a copy that lets the cluster use members that nothing fences. A node that was paused
+   * can then overwrite newer data. The setting is stored for the cluster, so all other nodes
+   * inherit it. It has no effect while the cluster has a fence command or this node uses
+   * reservations.
+   */
+  public ClusterConfig withoutFencing() {
+    return copyWith(draft -> draft.unfenced = true);
+  }
+
+  /**
+   * Returns a copy that authenticates to the ZooKeeper servers, and restricts the cluster's entries
+   * to that user.
+   *
+   * @param file a file with one line, {@code name:password}, which must be the same on all nodes
+   */
+  public ClusterConfig withZooKeeperUser(Path file) {
+    checkArgument(servers.isPresent(), "the embedded ZooKeeper generates its own user");
+    return copyWith(draft -> draft.servers = servers.map(options -> options.withUser(file)));
   }
 
   /**
@@ -166,13 +217,14 @@ public record ClusterConfig(
         cluster,
         node,
         number,
-        servers,
+        draft.servers,
         embedded,
         draft.sessionTimeout,
         draft.fence,
         draft.reservations,
         draft.arbiter,
-        paths);
+        paths,
+        draft.unfenced);
   }
 
   /**
@@ -184,5 +236,7 @@ public record ClusterConfig(
     Optional<String> fence = fence();
     boolean reservations = reservations();
     Optional<String> arbiter = arbiter();
+    boolean unfenced = unfenced();
+    Optional<ZooKeeperOptions> servers = servers();
   }
 }

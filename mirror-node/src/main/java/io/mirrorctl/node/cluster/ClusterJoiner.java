@@ -37,13 +37,20 @@ record ClusterJoiner(
 
   /**
    * Looks up the number that belongs to this node's name, or assigns a number if the name is new.
+   * Also stores the opt-out of fencing, so that it exists before this node starts an array.
    */
   NodeNumberAssignment.Claimed claimNumber(BooleanSupplier cancelled) throws IOException {
     return await(
         () ->
-            query(store ->
-                new NodeNumberAssignment(store, config.node(), config.number(), env.wallClock())
-                    .run()),
+            query(store -> {
+              NodeNumberAssignment.Claimed claimed =
+                  new NodeNumberAssignment(store, config.node(), config.number(), env.wallClock())
+                      .run();
+              if (config.unfenced()) {
+                new FencingOptOut(store).set(true);
+              }
+              return claimed;
+            }),
         cancelled,
         _ -> {});
   }

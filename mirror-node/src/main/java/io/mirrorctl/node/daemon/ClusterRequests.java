@@ -80,9 +80,18 @@ interface ClusterRequests {
   /**
    * Sets whether the cluster waits for a fence command before it takes over from a dead node. The
    * setting applies to all nodes.
+   *
+   * @param byStorage whether members then need a disk server or reservations; if both components
+   *     are false, the cluster opts out of fencing
    */
   @JsonTypeName("require-fencing")
-  record RequireFencing(boolean required) implements NodeRequest<Outcome> {}
+  record RequireFencing(
+      boolean required, @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean byStorage)
+      implements NodeRequest<Outcome> {
+    public RequireFencing(boolean required) {
+      this(required, false);
+    }
+  }
 
   /**
    * Reports that this node cannot reach another node, which is identified by its name or number.

@@ -4,6 +4,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
+import io.mirrorctl.core.block.FenceableDevice;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.VolatileCacheDevice;
 import io.mirrorctl.core.block.WriteOption;
@@ -235,7 +236,7 @@ final class SimulatedPoolFile {
   }
 
   /** The file as one incarnation has opened it. */
-  private final class Handle implements VolatileCacheDevice {
+  private final class Handle implements VolatileCacheDevice, FenceableDevice {
     private final String name;
     private final SimulatedPool pool;
     private final PoolCaller user;
@@ -273,6 +274,15 @@ final class SimulatedPoolFile {
         throw new DeviceException(IoFailure.INVALID, name + ": the request is beyond the end");
       }
     }
+
+    /** {@link ClientWrites} models the fences of the file's disk server, without any requests. */
+    @Override
+    public FenceResult fence(Map<Integer, Long> victims) {
+      return FenceResult.NOT_POSSIBLE;
+    }
+
+    @Override
+    public void fenceBeforeNextRequest(Map<Integer, Long> victims) {}
 
     @Override
     public String name() {

@@ -94,11 +94,12 @@ public final class ClusterCommands {
   public static final class Regroup extends NodeSubcommand {
     @Option(
         names = "--fencing",
-        paramLabel = "required|none",
+        paramLabel = "required|storage|none",
         description =
-            "Also set, for the whole cluster, whether a takeover waits for a fence command."
-                + " Fencing becomes required when a node with a fence command joins. The value"
-                + " none is rejected while any node has a fence command.")
+            "Also set the fencing of the whole cluster. With required, a takeover waits for a fence"
+                + " command; this is set when a node with a fence command joins. With storage, the"
+                + " default, every member needs a disk server or reservations. none has the effect of"
+                + " node --fence none. Only required is accepted while any node has a fence command.")
     private Optional<String> fencing;
 
     @Option(
@@ -128,8 +129,10 @@ public final class ClusterCommands {
       }
       return switch (fencing.get()) {
         case "required" -> new NodeRequest.RequireFencing(true);
+        case "storage" -> new NodeRequest.RequireFencing(false, true);
         case "none" -> new NodeRequest.RequireFencing(false);
-        default -> throw usage("--fencing must be required or none, not %s", fencing.get());
+        default ->
+            throw usage("--fencing must be required, storage or none, not %s", fencing.get());
       };
     }
   }

@@ -129,6 +129,7 @@ public class NodesCommand extends NodeSubcommand {
         .data("required", fencing.required())
         .data("nodes", fencing.nodes())
         .data("unknown", fencing.unknown())
+        .data("optedOut", fencing.optedOut())
         .build();
   }
 

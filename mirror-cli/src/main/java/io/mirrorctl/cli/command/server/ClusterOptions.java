@@ -3,7 +3,6 @@ package io.mirrorctl.cli.command.server;
 import com.google.common.net.HostAndPort;
 import io.mirrorctl.cli.command.base.DurationOptionParser;
 import io.mirrorctl.cli.host.StateDirectory;
-import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.dlm.cluster.PathPolicy;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
@@ -22,6 +21,10 @@ final class ClusterOptions {
   private static final String LEAVE = "leave";
   private static final String EXEC_PREFIX = "exec:";
   private static final String RESERVATIONS = "reservations";
+  private static final String NONE = "none";
+
+  /** Earlier releases reject {@code --fence none}, but ignore this variable. */
+  private static final String FENCE_VARIABLE = "MIRRORCTL_FENCE";
 
   /**
    * The length of the session timeout in ZooKeeper ticks. ZooKeeper allows session timeouts of 2 to
@@ -146,7 +149,7 @@ final class ClusterOptions {
 
   @Option(
       names = "--fence",
-      paramLabel = "exec:CMD|reservations",
+      paramLabel = "exec:CMD|reservations|none",
       description =
           "How to prevent a dead node from writing before its work is taken over."
               + " exec:CMD runs a shell command with MIRRORCTL_NODE, MIRRORCTL_NODE_NUMBER,"
@@ -154,7 +157,9 @@ final class ClusterOptions {
               + " confirms the fence; otherwise the command is retried. Once any node has a"
               + " fence command, all nodes wait for it to succeed. reservations uses SCSI or"
               + " NVMe persistent reservations to make the disks reject the node, and must be"
-              + " set on all nodes.")
+              + " set on all nodes. Without either, clustered arrays use only disk servers. none"
+              + " allows any member, at the risk that a paused node overwrites newer data, and is"
+              + " stored for the whole cluster. MIRRORCTL_FENCE=none has the same effect.")
   private Optional<String> fence;
 
   @Option(
@@ -219,26 +224,13 @@ final class ClusterOptions {
             zookeeper.map(this::zooKeeperOptions),
             embedded.isPresent() ? Optional.of(embeddedOptions(embedded.get())) : Optional.empty(),
             parseSessionTimeout(),
-            fence.filter(text -> !text.equals(RESERVATIONS)).map(ClusterOptions::fenceCommand),
+            fence
+                .filter(text -> !text.equals(RESERVATIONS) && !text.equals(NONE))
+                .map(ClusterOptions::fenceCommand),
             fence.filter(RESERVATIONS::equals).isPresent(),
             arbiter.map(text -> command("--arbiter", "exec:CMD", text)),
-            pathPolicy()));
-  }
-
-  /**
-   * Warns if other hosts can reach the embedded ZooKeeper and could therefore modify the cluster's
-   * state.
-   */
-  void warnIfExposed(Console console) {
-    listen
-        .map(HostAndPort::fromString)
-        .filter(address -> NbdListenOptions.isRemotelyReachable(address.getHost()))
-        .ifPresent(address ->
-            console.note(
-                "the embedded ZooKeeper at %s can be reached from other hosts, and"
-                    + " anyone on those hosts can modify the cluster's state; to prevent"
-                    + " that, run a separate ZooKeeper and use --zookeeper-user",
-                address));
+            pathPolicy(),
+            NONE.equals(fence.orElseGet(() -> System.getenv(FENCE_VARIABLE)))));
   }
 
   private Optional<Duration> parseSessionTimeout() {
@@ -259,7 +251,7 @@ final class ClusterOptions {
   }
 
   private static String fenceCommand(String text) {
-    return command("--fence", "exec:CMD or reservations", text);
+    return command("--fence", "exec:CMD, reservations or none", text);
   }
 
   private static String command(String option, String expectedFormat, String text) {

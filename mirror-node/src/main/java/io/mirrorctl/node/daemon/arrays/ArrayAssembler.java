@@ -29,6 +29,7 @@ import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.disks.ConcurrentDiskAccessCheck;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
+import io.mirrorctl.node.daemon.disks.FencingCheck;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
 import io.mirrorctl.node.daemon.meter.MeteredDisk;
 import java.io.IOException;
@@ -210,7 +211,7 @@ public final class ArrayAssembler {
     OpenDiskSet.Opener opener = withSharedDiskCheck(uncheckedOpener, request.force());
     return clusterNode.assemble(
         request.array(),
-        open(request, opener, notices),
+        checkFenced(open(request, opener, notices), cluster),
         options(request),
         request.coherent() ? WriteCoherenceMode.RANGE_LOCKS : WriteCoherenceMode.CLIENTS,
         announced ->
@@ -218,12 +219,32 @@ public final class ArrayAssembler {
                 // The node that is adding the disk has already checked the disk server named in its
                 // announcement.
                 announced,
-                disk -> (disk.equals(announced.disk()) ? uncheckedOpener : opener).open(disk)),
+                disk ->
+                    checkFenced(
+                        (disk.equals(announced.disk()) ? uncheckedOpener : opener).open(disk),
+                        cluster)),
         new ClusterNode.StartOptions(
             degradedStartPolicy.inSyncRecords(),
             mode == DegradedStartMode.PROVEN_DEGRADED,
             checksumSupport,
             Optional.of(isWanted)));
+  }
+
+  /** Returns the disks if they pass the {@link FencingCheck}, and closes them otherwise. */
+  private static List<BlockDevice> checkFenced(List<BlockDevice> disks, ClusterMembership cluster)
+      throws IOException {
+    try {
+      FencingCheck.check(disks, cluster);
+      return disks;
+    } catch (IOException | RuntimeException e) {
+      OpenDiskSet.closeAfterFailure(new OpenDiskSet(ImmutableList.copyOf(disks)), e);
+      throw e;
+    }
+  }
+
+  private static BlockDevice checkFenced(BlockDevice disk, ClusterMembership cluster)
+      throws IOException {
+    return checkFenced(List.of(disk), cluster).getFirst();
   }
 
   /** Returns an opener that accepts only disks on which all nodes see the same data. */
@@ -247,7 +268,7 @@ public final class ArrayAssembler {
 
   /**
    * Refuses to share the array with other nodes if the nodes might not all see the same data on its
-   * disks.
+   * disks, or if nothing would fence them.
    *
    * @param force whether the operator confirms that all nodes see the same data
    */
@@ -260,6 +281,15 @@ public final class ArrayAssembler {
         }
         forcedDisks.add(member.disk());
       }
+    }
+    if (membership.isPresent()) {
+      FencingCheck.checkNames(
+          array.status().members().stream()
+              .map(ArrayStatus.MemberStatus::disk)
+              .filter(open::containsKey)
+              .toList(),
+          disks,
+          membership.get());
     }
   }
 
@@ -324,7 +354,8 @@ public final class ArrayAssembler {
     if (array.shared().isPresent() && membership.isPresent()) {
       ClusterMembership cluster = membership.get();
       UUID uuid = array.status().uuid();
-      return withSharedDiskCheck(openerFor(cluster.node(), cluster, uuid), force).open(disk);
+      return checkFenced(
+          withSharedDiskCheck(openerFor(cluster.node(), cluster, uuid), force).open(disk), cluster);
     }
     return metered(disks.open(disk, new DeviceAccess.Exclusive()));
   }

@@ -57,12 +57,14 @@ class InterruptedStartTest {
   private final AtomicInteger ejections = new AtomicInteger();
 
   private static NodeConfig config(EmbeddedZooKeeper zookeeper, String name) {
-    return NodeConfig.of(ClusterConfig.of("c", name, zookeeper.connectString()));
+    return NodeConfig.of(ClusterConfig.of("c", name, zookeeper.connectString()).withoutFencing());
   }
 
   private static NodeConfig config(EmbeddedZooKeeper zookeeper, String name, String arbiter) {
     return NodeConfig.of(
-        ClusterConfig.of("c", name, zookeeper.connectString()).withArbiter(arbiter));
+        ClusterConfig.of("c", name, zookeeper.connectString())
+            .withoutFencing()
+            .withArbiter(arbiter));
   }
 
   private static boolean isUp(NodeDaemon by, String node) throws IOException {
