@@ -25,7 +25,8 @@ import java.util.Set;
 /**
  * A complete cluster in this process, for testing programs that use mirrors. The cluster consists
  * of a ZooKeeper server, the nodes, and files that act as disks. Nodes can be killed, paused and
- * disconnected, and the other nodes react as they would in production.
+ * disconnected, and the other nodes react as they would in production. The cluster runs {@linkplain
+ * ClusterConfig#withoutFencing without fencing}.
  *
  * <p>The default session timeout is 9 s. When a node fails, the other nodes therefore continue
  * after slightly more than 9 s. With a shorter timeout, sessions may expire on a busy machine.
@@ -58,7 +59,8 @@ public final class TestCluster implements AutoCloseable {
       zookeeper =
           EmbeddedZooKeeper.start(
               EmbeddedZooKeeper.Options.in(directory.resolve("zookeeper"))
-                  .withTick(sessionTimeout.dividedBy(TICKS_PER_SESSION)));
+                  .withTick(sessionTimeout.dividedBy(TICKS_PER_SESSION)),
+              EmbeddedZooKeeper.Access.PROCESS);
     } catch (StoreException e) {
       throw new IOException(e.getMessage(), e);
     }

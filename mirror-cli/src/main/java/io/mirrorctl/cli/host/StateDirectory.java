@@ -1,7 +1,6 @@
 package io.mirrorctl.cli.host;
 
-import static com.google.common.base.Strings.isNullOrEmpty;
-
+import io.mirrorctl.core.env.StateHome;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.nio.file.Files;
@@ -47,22 +46,11 @@ public final class StateDirectory {
 
   static Path stateHome(Map<String, String> environment, String user, String home)
       throws CommandException {
-    String named = environment.get("XDG_STATE_HOME");
-    if (!isNullOrEmpty(named)) {
-      return Path.of(named);
-    }
-    if ("root".equals(user)) {
-      return Path.of("/var/lib");
-    }
-    Path state = Path.of(home).resolve(HOME_SUBDIRECTORY);
-    // Java reports "?" if the home directory is unknown, and earlier releases created a directory
-    // of that name.
-    if (!state.isAbsolute() && !Files.isDirectory(state.resolve("mirrorctl"))) {
-      throw new CommandException(
-          ExitCode.USAGE,
-          "there is no directory for persistent state: this user has no home directory;"
-              + " set XDG_STATE_HOME to a persistent directory, or set HOME");
-    }
-    return state;
+    return StateHome.of(environment, user, home)
+        .orElseThrow(() ->
+            new CommandException(
+                ExitCode.USAGE,
+                "there is no directory for persistent state: this user has no home directory;"
+                    + " set XDG_STATE_HOME to a persistent directory, or set HOME"));
   }
 }

@@ -9,6 +9,7 @@ import java.net.BindException;
 import java.net.InetSocketAddress;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
@@ -24,8 +25,9 @@ import org.apache.zookeeper.util.ServiceUtils;
  * not an ensemble: when this process exits, the store is unavailable until the server is started
  * again.
  *
- * <p>The server has no authentication and no TLS. Any client that can reach the port has full
- * access, so the server listens on the loopback address unless configured otherwise.
+ * <p>The server has no TLS, and listens only on a loopback address. It generates a password, to
+ * which nodes restrict the entries of their cluster; see {@link Access}. Other entries, such as
+ * those of {@code Locks}, keep the access that their creator gives them.
  *
  * <p>The server has no admin server. This class prevents every ZooKeeper server in the process from
  * terminating it when a disk fails; {@link #ended} reports the failure instead.
@@ -56,6 +58,11 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
       return new Options(directory, "127.0.0.1", 0, TICK);
     }
 
+    /** Returns whether only this host can reach the server. */
+    public boolean isLoopback() {
+      return EnsembleConfiguration.isLoopback(host);
+    }
+
     /** Returns a copy with the given port. */
     public Options withPort(int other) {
       return new Options(directory, host, other, tick);
@@ -72,6 +79,19 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
     }
   }
 
+  /** The programs that can use the entries of a cluster without being given {@link #userFile}. */
+  public enum Access {
+    /** Only this process has the password. Nothing is written outside the data directory. */
+    PROCESS,
+    /** Programs of the same user find the password in that user's state directory. */
+    USER,
+    /**
+     * The server may listen on any address, and generates no password. Data that already has one is
+     * treated as with {@link #USER}.
+     */
+    ANYONE
+  }
+
   private static final System.Logger LOG = Slf4jLoggerBridge.of(EmbeddedZooKeeper.class);
   private static final String ADMIN_SERVER_PROPERTY = "zookeeper.admin.enableServer";
   private static final long START_TIMEOUT_SECONDS = 60;
@@ -84,21 +104,37 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
   private final CompletableFuture<Void> ended = new CompletableFuture<>();
   private final Server server = new Server();
   private final DatadirCleanupManager purge;
+  private final Optional<String> credentials;
+  private final Access access;
+  private volatile Optional<String> publishedAt = Optional.empty();
 
-  private EmbeddedZooKeeper(Options options, ZooKeeperDataDirectory directory) {
+  private EmbeddedZooKeeper(Options options, Access access, ZooKeeperDataDirectory directory)
+      throws StoreException {
+    this.access = access;
+    credentials = directory.credentials(access != Access.ANYONE);
     this.options = options;
     this.directory = directory;
     var data = directory.path().toFile();
     purge = new DatadirCleanupManager(data, data, KEPT_SNAPSHOTS, PURGE_INTERVAL_HOURS);
   }
 
+  /** Works like {@link #start(Options, Access)} with {@link Access#USER}. */
+  public static EmbeddedZooKeeper start(Options options) throws StoreException {
+    return start(options, Access.USER);
+  }
+
   /**
    * Starts a server and waits until it is serving.
    *
    * @throws StoreException if the directory is in use or holds unrelated files, the port is in use,
-   *     or the data is corrupt
+   *     the data is corrupt, or the access does not allow the address
    */
-  public static EmbeddedZooKeeper start(Options options) throws StoreException {
+  public static EmbeddedZooKeeper start(Options options, Access access) throws StoreException {
+    if (access != Access.ANYONE && !options.isLoopback()) {
+      throw new StoreException(
+          "the embedded ZooKeeper cannot listen on %s, because it has no TLS; use a loopback address, such as 127.0.0.1"
+              .formatted(options.host()));
+    }
     if ("no".equals(System.getProperty("zookeeper.forceSync"))) {
       throw new StoreException(
           "zookeeper.forceSync=no is set: ZooKeeper could lose changes that it has acknowledged");
@@ -111,7 +147,9 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
     ZooKeeperDataDirectory directory = ZooKeeperDataDirectory.claim(options.directory());
     boolean serving = false;
     try {
-      EmbeddedZooKeeper embedded = startIsolated(options, directory);
+      directory.protectData();
+      EmbeddedZooKeeper embedded = startIsolated(options, access, directory);
+      directory.makeFilesPrivate();
       serving = true;
       return embedded;
     } finally {
@@ -127,11 +165,11 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
    * uncaught exceptions, which would hide those of the application.
    */
   private static synchronized EmbeddedZooKeeper startIsolated(
-      Options options, ZooKeeperDataDirectory directory) throws StoreException {
+      Options options, Access access, ZooKeeperDataDirectory directory) throws StoreException {
     Thread.UncaughtExceptionHandler handler = Thread.getDefaultUncaughtExceptionHandler();
     String adminServer = System.setProperty(ADMIN_SERVER_PROPERTY, "false");
     try {
-      return start(options, directory);
+      return start(options, access, directory);
     } finally {
       Thread.setDefaultUncaughtExceptionHandler(handler);
       if (adminServer == null) {
@@ -142,12 +180,12 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
     }
   }
 
-  private static EmbeddedZooKeeper start(Options options, ZooKeeperDataDirectory directory)
-      throws StoreException {
+  private static EmbeddedZooKeeper start(
+      Options options, Access access, ZooKeeperDataDirectory directory) throws StoreException {
     int lastPort = options.port() == 0 ? directory.lastPort() : 0;
     if (lastPort != 0) {
       try {
-        return startAt(options.withPort(lastPort), directory);
+        return startAt(options.withPort(lastPort), access, directory);
       } catch (StoreException e) {
         if (!(e.getCause() instanceof BindException)) {
           throw e;
@@ -160,20 +198,32 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
             lastPort);
       }
     }
-    return startAt(options, directory);
+    return startAt(options, access, directory);
   }
 
-  private static EmbeddedZooKeeper startAt(Options options, ZooKeeperDataDirectory directory)
-      throws StoreException {
-    var embedded = new EmbeddedZooKeeper(options, directory);
+  private static EmbeddedZooKeeper startAt(
+      Options options, Access access, ZooKeeperDataDirectory directory) throws StoreException {
+    var embedded = new EmbeddedZooKeeper(options, access, directory);
     try {
+      // A client that is already waiting for this port connects as soon as the server listens.
+      if (options.port() != 0
+          && EmbeddedPasswords.find(embedded.address(options.port())).isEmpty()) {
+        embedded.publish(options.port());
+      }
       embedded.run();
+      embedded.publish(embedded.port());
       directory.savePort(embedded.port());
       return embedded;
     } catch (StoreException e) {
       embedded.stop();
       throw e;
     }
+  }
+
+  private void publish(int port) {
+    publishedAt = Optional.of(address(port));
+    credentials.ifPresent(
+        line -> EmbeddedPasswords.publish(address(port), line, access != Access.PROCESS));
   }
 
   private void run() throws StoreException {
@@ -236,8 +286,21 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
 
   /** Returns the connect string with which clients on this host reach the server. */
   public String connectString() {
-    boolean wildcard = new InetSocketAddress(options.host(), 1).getAddress().isAnyLocalAddress();
-    return "%s:%d".formatted(wildcard ? "127.0.0.1" : options.host(), port());
+    return address(port());
+  }
+
+  private String address(int port) {
+    var address = new InetSocketAddress(options.host(), port);
+    boolean wildcard = !address.isUnresolved() && address.getAddress().isAnyLocalAddress();
+    return "%s:%d".formatted(wildcard ? "127.0.0.1" : options.host(), port);
+  }
+
+  /**
+   * Returns the file for {@link ZooKeeperOptions#withUser} that gives access to the entries of
+   * clusters. It does not exist if the server has only been started with {@link Access#ANYONE}.
+   */
+  public Path userFile() {
+    return directory.userFile();
   }
 
   /** Returns the port on which the server listens. */
@@ -257,10 +320,14 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
   @Override
   public void close() {
     stop();
+    directory.makeFilesPrivate();
     directory.release();
   }
 
   private void stop() {
+    publishedAt.ifPresent(
+        address -> credentials.ifPresent(line -> EmbeddedPasswords.withdraw(address, line)));
+    publishedAt = Optional.empty();
     purge.shutdown();
     // On an interrupted thread, ZooKeeper would cut its shutdown short and clear the status.
     CompletableFuture.runAsync(server::close, Env.system().ioOrHere()).join();

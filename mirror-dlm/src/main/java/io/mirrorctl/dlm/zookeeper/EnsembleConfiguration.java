@@ -26,7 +26,8 @@ record EnsembleConfiguration(long version, Set<String> members) {
   private static final Pattern VERSION =
       Pattern.compile("^version=(\\p{XDigit}{1,15})\\s*$", Pattern.MULTILINE);
   private static final Pattern WILDCARD_ADDRESS = Pattern.compile("0\\.0\\.0\\.0|\\[[0:]+]");
-  private static final Pattern LOOPBACK_HOST = Pattern.compile("localhost|127\\..*|\\[[0:]+:0*1]");
+  private static final Pattern LOOPBACK_HOST =
+      Pattern.compile("localhost|127(\\.\\d+){1,3}|\\[[0:]+:0*1]|[0:]+:0*1");
 
   /**
    * Parses a configuration, omitting the servers whose address is unusable for clients.

@@ -62,6 +62,7 @@ public final class TcpProxy implements AutoCloseable {
       throw new UncheckedIOException(e);
     }
     target = new InetSocketAddress(host, port == 0 ? port() : port);
+    EmbeddedPasswords.addProxy(connectString(), host + ":" + target.getPort());
     Thread.startVirtualThread(this::accept);
   }
 
@@ -206,6 +207,7 @@ public final class TcpProxy implements AutoCloseable {
 
   @Override
   public void close() {
+    EmbeddedPasswords.removeProxy(connectString());
     restore();
     try {
       listener.close();

@@ -12,9 +12,11 @@ import java.nio.file.FileSystemException;
 import java.nio.file.NoSuchFileException;
 import java.nio.file.Path;
 import java.util.List;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import javax.security.auth.login.AppConfigurationEntry;
 import javax.security.auth.login.Configuration;
+import org.apache.curator.RetryLoop;
 import org.apache.zookeeper.AddWatchMode;
 import org.apache.zookeeper.KeeperException;
 import org.apache.zookeeper.Watcher;
@@ -41,16 +43,22 @@ final class ZooKeeperConnector {
   private final String configured;
   private final ZooKeeperOptions options;
   private final Loop loop;
+
+  /** See {@link ZooKeeperStore#connectRestricting}. */
+  private final boolean restricts;
+
   private final CompletableFuture<ZooKeeperStore> result = new CompletableFuture<>();
 
-  private ZooKeeperConnector(ZooKeeperOptions options, Loop loop) {
+  private ZooKeeperConnector(ZooKeeperOptions options, boolean restricts, Loop loop) {
+    this.restricts = restricts;
     this.configured = options.connectString();
     this.options = options.withServers(EnsembleServerTracker.currentServers(configured));
     this.loop = loop;
   }
 
-  static CompletableFuture<ZooKeeperStore> start(ZooKeeperOptions options, Loop loop) {
-    var connector = new ZooKeeperConnector(options, loop);
+  static CompletableFuture<ZooKeeperStore> start(
+      ZooKeeperOptions options, boolean restricts, Loop loop) {
+    var connector = new ZooKeeperConnector(options, restricts, loop);
     Thread.ofPlatform().name("zookeeper-connect").daemon(true).start(connector::run);
     return connector.result;
   }
@@ -88,10 +96,7 @@ final class ZooKeeperConnector {
       }
       var root = new RootZnode(options.root());
       List<ACL> acl =
-          credentials.length > 0 || options.sasl()
-              ? ZooDefs.Ids.CREATOR_ALL_ACL
-              : ZooDefs.Ids.OPEN_ACL_UNSAFE;
-      claimRoot(connection, root, acl, diagnosis);
+          claimRoot(connection, root, credentials.length > 0 || options.sasl(), diagnosis);
       var store = new ZooKeeperStore(connection, root, _ -> acl, loop);
       BackgroundTasks.onCompletion(store.open(), this::complete);
       opened = true;
@@ -116,12 +121,41 @@ final class ZooKeeperConnector {
     }
   }
 
-  private void claimRoot(
-      SingleSessionCurator connection, RootZnode root, List<ACL> acl, EnsembleDiagnosis diagnosis)
+  /**
+   * Sends the password of an embedded server, if this user runs one at the address. The lookup must
+   * follow the connection, because the server may have started in the meantime.
+   */
+  private boolean logInToEmbedded(SingleSessionCurator connection) {
+    Optional<String> found =
+        options.tls().isPresent() ? Optional.empty() : EmbeddedPasswords.find(configured);
+    found.ifPresent(
+        line -> connection.session().addAuthInfo("digest", line.getBytes(StandardCharsets.UTF_8)));
+    return found.isPresent();
+  }
+
+  /** Prepares the root, and returns the ACL for new znodes. */
+  private List<ACL> claimRoot(
+      SingleSessionCurator connection, RootZnode root, boolean hasUser, EnsembleDiagnosis diagnosis)
       throws StoreException, InterruptedException {
     try {
+      boolean hasPassword = hasUser || logInToEmbedded(connection);
       checkPersistentWatchSupport(connection, root);
-      root.claim(connection.curator(), _ -> acl);
+      root.claim(
+          connection.curator(),
+          znode -> aclOf(hasUser || (hasPassword && restricts && znode.equals(root.path()))));
+      if (!hasPassword || (hasUser && !restricts)) {
+        return aclOf(hasUser);
+      }
+      var access = new RootAccess(connection.session(), root.path());
+      return RetryLoop.callWithRetry(
+          connection.curator().getZookeeperClient(),
+          () -> {
+            boolean open = access.isOpen();
+            if (open && restricts) {
+              access.restrict();
+            }
+            return aclOf(restricts || !open);
+          });
     } catch (StoreException | InterruptedException | RuntimeException e) {
       throw e;
     } catch (KeeperException.NoAuthException e) {
@@ -148,6 +182,10 @@ final class ZooKeeperConnector {
                       : e.getMessage()),
           e);
     }
+  }
+
+  private static List<ACL> aclOf(boolean restricted) {
+    return restricted ? ZooDefs.Ids.CREATOR_ALL_ACL : ZooDefs.Ids.OPEN_ACL_UNSAFE;
   }
 
   /**

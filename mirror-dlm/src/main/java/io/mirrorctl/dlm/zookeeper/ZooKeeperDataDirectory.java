@@ -1,13 +1,21 @@
 package io.mirrorctl.dlm.zookeeper;
 
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.store.StoreException;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.channels.FileChannel;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
+import java.nio.file.LinkOption;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
+import java.nio.file.attribute.FileAttribute;
+import java.nio.file.attribute.PosixFilePermission;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Stream;
@@ -17,6 +25,12 @@ import java.util.stream.Stream;
  * directory as long as the lock file is open.
  */
 final class ZooKeeperDataDirectory {
+  static final String USER_FILE = "mirrorctl-zookeeper.user";
+  static final FileAttribute<Set<PosixFilePermission>> PRIVATE_DIRECTORY =
+      PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rwx------"));
+  private static final FileAttribute<Set<PosixFilePermission>> PRIVATE_FILE =
+      PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rw-------"));
+
   private static final String LOCK_FILE = "mirrorctl-zookeeper.lock";
   private static final String PORT_FILE = "mirrorctl-zookeeper.port";
   private static final String DATA_DIRECTORY = "version-2";
@@ -40,7 +54,7 @@ final class ZooKeeperDataDirectory {
 
   static ZooKeeperDataDirectory claim(Path path) throws StoreException {
     try {
-      Files.createDirectories(path);
+      Files.createDirectories(path, PRIVATE_DIRECTORY);
       checkEmptyOrZooKeeper(path);
       Path real = path.toRealPath();
       if (!CLAIMED.add(real)) {
@@ -105,6 +119,77 @@ final class ZooKeeperDataDirectory {
 
   Path path() {
     return path;
+  }
+
+  Path userFile() {
+    return path.resolve(USER_FILE);
+  }
+
+  /**
+   * Returns the {@code name:password} to which the entries of clusters are restricted.
+   *
+   * @param generate whether to generate a password if the directory has none yet
+   */
+  Optional<String> credentials(boolean generate) throws StoreException {
+    try {
+      String stored = Files.exists(userFile()) ? Files.readString(userFile()).strip() : "";
+      if (!stored.isEmpty() || !generate) {
+        return Optional.of(stored).filter(line -> !line.isEmpty());
+      }
+      String line = "mirrorctl:" + Env.system().randomUuid();
+      try (FileChannel file =
+          FileChannel.open(
+              userFile(),
+              Set.of(StandardOpenOption.CREATE, StandardOpenOption.WRITE),
+              PRIVATE_FILE)) {
+        write(file, line + "\n");
+        file.force(true);
+      }
+      // Entries that outlived their password would be inaccessible.
+      try (FileChannel directory = FileChannel.open(path)) {
+        directory.force(true);
+      }
+      return Optional.of(line);
+    } catch (IOException e) {
+      throw new StoreException("%s cannot be used: %s".formatted(userFile(), e), e);
+    }
+  }
+
+  /**
+   * Closes ZooKeeper's own subdirectory to other users. ZooKeeper creates its files there with the
+   * umask, so this must precede its start.
+   */
+  void protectData() throws StoreException {
+    Path data = path.resolve(DATA_DIRECTORY);
+    try {
+      Files.createDirectories(data, PRIVATE_DIRECTORY);
+      Files.setPosixFilePermissions(data, PRIVATE_DIRECTORY.value());
+    } catch (IOException e) {
+      throw new StoreException(
+          "ZooKeeper directory %s cannot be made private: %s; run the server as its owner"
+              .formatted(data, e),
+          e);
+    }
+  }
+
+  /** Removes other users' access to the directory and the server's files, where that is allowed. */
+  void makeFilesPrivate() {
+    List<Path> files =
+        new ArrayList<>(
+            List.of(path, path.resolve(LOCK_FILE), path.resolve(PORT_FILE), userFile()));
+    try (Stream<Path> data = Files.list(path.resolve(DATA_DIRECTORY))) {
+      data.filter(file -> Files.isRegularFile(file, LinkOption.NOFOLLOW_LINKS)).forEach(files::add);
+    } catch (IOException _) {
+      // The subdirectory itself is private.
+    }
+    for (Path file : files) {
+      try {
+        Files.setPosixFilePermissions(
+            file, (file.equals(path) ? PRIVATE_DIRECTORY : PRIVATE_FILE).value());
+      } catch (IOException _) {
+        // The file is missing, or is the root of a volume that belongs to another user.
+      }
+    }
   }
 
   /** Returns the port on which the server last listened, or 0 if it is unknown. */

@@ -5,6 +5,7 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Optional;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 
 /**
  * The location of a store in ZooKeeper and the settings for connecting to it. A node normally has
@@ -132,6 +133,18 @@ public record ZooKeeperOptions(
   public ZooKeeperOptions withSasl() {
     return new ZooKeeperOptions(
         connectString, root, sessionTimeout, connectTimeout, user, tls, true);
+  }
+
+  /** Returns whether these options have a user, a SASL login or a client certificate. */
+  public boolean hasCredentials() {
+    return user.isPresent() || sasl || tls.flatMap(Tls::keyStore).isPresent();
+  }
+
+  /** Returns whether all servers are named by a loopback address or as {@code localhost}. */
+  public boolean isLoopback() {
+    return Stream.of(connectString.split(","))
+        .map(server -> server.substring(0, server.lastIndexOf(':')))
+        .allMatch(EnsembleConfiguration::isLoopback);
   }
 
   /** Returns a copy that reaches the same ensemble through the given servers. */

@@ -111,7 +111,17 @@ public final class ZooKeeperStore implements Store {
    *     rejected user or certificate, and a root that is not a mirrorctl store.
    */
   public static CompletableFuture<ZooKeeperStore> connect(ZooKeeperOptions options, Loop loop) {
-    return ZooKeeperConnector.start(options, loop);
+    return ZooKeeperConnector.start(options, false, loop);
+  }
+
+  /**
+   * Works like {@link #connect}, but also restricts the root and all its entries to the client's
+   * user, if they are open to everyone. A client without a user of its own uses the password of an
+   * {@link EmbeddedZooKeeper}, and restricts nothing if it finds none.
+   */
+  public static CompletableFuture<ZooKeeperStore> connectRestricting(
+      ZooKeeperOptions options, Loop loop) {
+    return ZooKeeperConnector.start(options, true, loop);
   }
 
   ZooKeeperStore(

@@ -31,6 +31,7 @@ public final class LocalTestServers implements AutoCloseable {
 
   private int port;
   private String connectString = "";
+  private String userFile = "";
   private boolean closed;
 
   /**
@@ -53,12 +54,14 @@ public final class LocalTestServers implements AutoCloseable {
           EmbeddedZooKeeper.start(
               EmbeddedZooKeeper.Options.in(directory.resolve("zookeeper"))
                   .withTick(TICK)
-                  .withPort(port));
+                  .withPort(port),
+              EmbeddedZooKeeper.Access.PROCESS);
     } catch (StoreException e) {
       throw new IOException(e.getMessage(), e);
     }
     port = zookeeper.port();
     connectString = zookeeper.connectString();
+    userFile = zookeeper.userFile().toString();
     return connectString;
   }
 
@@ -76,6 +79,8 @@ public final class LocalTestServers implements AutoCloseable {
         cluster,
         "--zookeeper",
         connectString,
+        "--zookeeper-user",
+        userFile,
         "--fence",
         "none",
         "--session-timeout",

@@ -97,7 +97,8 @@ record ClusterJoiner(
     return switch (kind) {
       case UNREACHABLE -> "; check the address, and check that ZooKeeper is running there";
       case NO_QUORUM -> "; a majority of its servers must be running";
-      case USER_REFUSED -> "; check --zookeeper-user or --zookeeper-jaas";
+      case USER_REFUSED ->
+          "; check --zookeeper-user or --zookeeper-jaas. The user of an embedded ZooKeeper is in the file mirrorctl-zookeeper.user of its directory";
       case FOREIGN_ROOT ->
           "; choose another name for --cluster. Remove the existing znodes only if no"
               + " application needs them, because their data is lost";

@@ -135,9 +135,22 @@ public final class ClusterMembership implements Closeable {
         config.cluster(), config.node(), new LateWriteRegistry(), new PastIncarnationIoTracker());
   }
 
+  /** Joins the cluster, with an embedded ZooKeeper that admits the programs of this user. */
+  public static ClusterMembership join(
+      ClusterConfig config,
+      ClusterNode.NodeContext self,
+      EnsembleConnector connector,
+      Env env,
+      Consumer<ClusterEvent> events,
+      BooleanSupplier cancelled)
+      throws IOException {
+    return join(config, EmbeddedZooKeeper.Access.USER, self, connector, env, events, cancelled);
+  }
+
   /**
    * Joins the cluster.
    *
+   * @param access who can use the embedded ZooKeeper, if this node runs one
    * @param self the state shared by all successive memberships of the node in this process
    * @param events receives the events; must not block
    * @param cancelled polled periodically; the join fails once it returns true
@@ -147,6 +160,7 @@ public final class ClusterMembership implements Closeable {
    */
   public static ClusterMembership join(
       ClusterConfig config,
+      EmbeddedZooKeeper.Access access,
       ClusterNode.NodeContext self,
       EnsembleConnector connector,
       Env env,
@@ -154,7 +168,7 @@ public final class ClusterMembership implements Closeable {
       BooleanSupplier cancelled)
       throws IOException {
     var membership =
-        new ClusterMembership(config, self, connector, env, events, startEmbedded(config));
+        new ClusterMembership(config, self, connector, env, events, startEmbedded(config, access));
     boolean joined = false;
     try {
       membership.transitionTo(new MembershipState.In(membership.incarnations.joinOnce(cancelled)));
@@ -168,13 +182,13 @@ public final class ClusterMembership implements Closeable {
     }
   }
 
-  private static Optional<EmbeddedZooKeeper> startEmbedded(ClusterConfig config)
-      throws IOException {
+  private static Optional<EmbeddedZooKeeper> startEmbedded(
+      ClusterConfig config, EmbeddedZooKeeper.Access access) throws IOException {
     if (config.embedded().isEmpty()) {
       return Optional.empty();
     }
     try {
-      return Optional.of(EmbeddedZooKeeper.start(config.embedded().get()));
+      return Optional.of(EmbeddedZooKeeper.start(config.embedded().get(), access));
     } catch (StoreException e) {
       throw new IOException(e.getMessage(), e);
     }

@@ -18,7 +18,7 @@ public interface EnsembleConnector {
       new EnsembleConnector() {
         @Override
         public CompletionStage<Store> connect(ZooKeeperOptions servers, Loop loop) {
-          return ZooKeeperStore.connect(servers, loop).thenApply(store -> store);
+          return ZooKeeperStore.connectRestricting(servers, loop).thenApply(store -> store);
         }
 
         @Override

@@ -71,17 +71,17 @@ final class ClusterOptions {
           "Run a ZooKeeper server in this process, with its data in DIR. This is"
               + " intended for trials on one host: when this node exits, the other nodes lose"
               + " ZooKeeper. DIR defaults to ~/.local/state/mirrorctl/NAME"
-              + " (/var/lib/mirrorctl/NAME for root). Every user of this host can modify the"
-              + " cluster's state; to prevent that, use a separate ZooKeeper with"
-              + " --zookeeper-user.")
+              + " (/var/lib/mirrorctl/NAME for root). The cluster's entries are restricted to a"
+              + " generated password, which the nodes of the same user find automatically. Other"
+              + " nodes need --zookeeper-user DIR/mirrorctl-zookeeper.user.")
   private Optional<String> embedded;
 
   @Option(
       names = "--zookeeper-listen",
       paramLabel = "HOST:PORT",
       description =
-          "The address on which the embedded ZooKeeper listens. Anyone who can connect"
-              + " to it can modify the cluster's state. Default: 127.0.0.1 and a free port.")
+          "The loopback address on which the embedded ZooKeeper listens. Any other address"
+              + " requires --insecure zookeeper. Default: 127.0.0.1 and a free port.")
   private Optional<String> listen;
 
   @Option(
@@ -89,7 +89,8 @@ final class ClusterOptions {
       paramLabel = "FILE",
       description =
           "File with a single line, name:password, for the ZooKeeper user that owns the"
-              + " cluster's entries.")
+              + " cluster's entries. Servers on other hosts require this option, --zookeeper-jaas or"
+              + " --zookeeper-tls-key.")
   private Optional<Path> user;
 
   @Option(
@@ -297,8 +298,7 @@ final class ClusterOptions {
   private EmbeddedZooKeeper.Options embeddedOptions(String directory) throws CommandException {
     if (user.isPresent() || jaas.isPresent() || trustStore.isPresent() || keyStore.isPresent()) {
       throw new IllegalArgumentException(
-          "the embedded ZooKeeper supports neither users nor TLS; run a separate"
-              + " ZooKeeper to use them");
+          "the embedded ZooKeeper generates its own user, and has no TLS; run a separate ZooKeeper to use these options");
     }
     if (root.isPresent()) {
       throw new IllegalArgumentException(

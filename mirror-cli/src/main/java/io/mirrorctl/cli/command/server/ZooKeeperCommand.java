@@ -7,12 +7,16 @@ import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.zookeeper.EnsembleMember;
+import io.mirrorctl.dlm.zookeeper.EnsemblePorts;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.Insecure;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.List;
 import picocli.CommandLine.Command;
+import picocli.CommandLine.Mixin;
 import picocli.CommandLine.Option;
 import picocli.CommandLine.Parameters;
 
@@ -28,6 +32,7 @@ import picocli.CommandLine.Parameters;
           + " data directory does not vote in an existing ensemble until it has synchronized."
           + " A server with damaged data sets it aside and copies the data of the other servers,"
           + " once they have committed a write without it.",
+      "Every port must require a certificate, unless --insecure zookeeper is given.",
       "When it has joined a majority, or after 10 seconds, it prints one line: ready"
           + " serving=true or ready serving=false."
     })
@@ -54,8 +59,11 @@ public final class ZooKeeperCommand extends Subcommand {
   @Option(names = "--check", description = "Validate the file without starting the server.")
   private boolean check;
 
+  @Mixin private InsecureOption insecure;
+
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
+
     if (check) {
       return checkFile(console);
     }
@@ -64,6 +72,7 @@ public final class ZooKeeperCommand extends Subcommand {
     System.setProperty(SERVER_LOG_PROPERTY, "true");
     EnsembleMember member;
     try {
+      checkConfiguration();
       member = EnsembleMember.start(file);
     } catch (IllegalArgumentException e) {
       throw usage("%s", e.getMessage());
@@ -88,9 +97,19 @@ public final class ZooKeeperCommand extends Subcommand {
     return ExitCode.DONE;
   }
 
-  private ExitCode checkFile(Console console) {
+  private void checkConfiguration() throws IOException {
+    EnsembleMember.check(file);
+    List<String> remedies = EnsemblePorts.missingProtections(file);
+    if (!remedies.isEmpty() && !insecure.protocols().contains(Insecure.ZOOKEEPER)) {
+      throw usage(
+          "%s has ports that need no certificate, so every host that can reach them could change the cluster's state. To close them, %s. To accept the risk, add --insecure zookeeper",
+          file, String.join("; ", remedies));
+    }
+  }
+
+  private ExitCode checkFile(Console console) throws IOException {
     try {
-      EnsembleMember.check(file);
+      checkConfiguration();
     } catch (IllegalArgumentException e) {
       throw usage("%s", e.getMessage());
     }

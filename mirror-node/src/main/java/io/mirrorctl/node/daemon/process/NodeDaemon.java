@@ -188,9 +188,15 @@ public final class NodeDaemon implements Closeable {
    */
   public static NodeDaemon start(NodeConfig config, Env env, BooleanSupplier cancelled)
       throws IOException, InterruptedException {
-    IscsiFrontEnd.check(config);
+    check(config);
     TlsKeys.keep(); // ZooKeeper's client may be the first component to use TLS.
     return new NodeStarter(config, env, cancelled).run();
+  }
+
+  /** Refuses a configuration with which a node cannot start, without starting anything. */
+  public static void check(NodeConfig config) throws IOException {
+    IscsiFrontEnd.check(config);
+    ZooKeeperAccessCheck.check(config);
   }
 
   void serve(BooleanSupplier cancelled) throws IOException, InterruptedException {

@@ -100,6 +100,7 @@ final class NodeStarter {
               ? Optional.of(
                   ClusterMembership.join(
                       config.cluster().orElseThrow(),
+                      ZooKeeperAccessCheck.embeddedAccess(config),
                       self.get(),
                       EnsembleConnector.NETWORK,
                       env,

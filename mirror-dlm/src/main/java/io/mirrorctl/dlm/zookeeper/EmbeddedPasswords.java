@@ -1,0 +1,120 @@
+package io.mirrorctl.dlm.zookeeper;
+
+import static java.util.Objects.requireNonNull;
+
+import com.google.common.net.InetAddresses;
+import io.mirrorctl.core.block.SizeLimitedFileIo;
+import io.mirrorctl.core.env.StateHome;
+import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.StandardCopyOption;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.ConcurrentHashMap;
+
+/**
+ * The credentials of the running {@link EmbeddedZooKeeper} servers of this user, by address. Other
+ * processes find them in the user's state directory, where each server has a file with its process
+ * ID and its {@code name:password}. The file of a process that has ended is ignored, so that the
+ * next program to listen on the port does not receive the password.
+ *
+ * <p>Threading: thread-safe.
+ */
+final class EmbeddedPasswords {
+  private static final System.Logger LOG = Slf4jLoggerBridge.of(EmbeddedPasswords.class);
+  private static final Map<String, String> IN_PROCESS = new ConcurrentHashMap<>();
+
+  /** The targets of the {@link TcpProxy} instances of this process, by their own address. */
+  private static final Map<String, String> PROXIES = new ConcurrentHashMap<>();
+
+  private EmbeddedPasswords() {}
+
+  /** Returns the {@code name:password} of the server at {@code host:port}, if it is embedded. */
+  static Optional<String> find(String server) {
+    String key = key(PROXIES.getOrDefault(server, server));
+    return Optional.ofNullable(IN_PROCESS.get(key))
+        .or(() -> file(key).flatMap(EmbeddedPasswords::read));
+  }
+
+  private static Optional<String> read(Path file) {
+    try {
+      List<String> lines = SizeLimitedFileIo.readText(file).lines().toList();
+      return lines.size() == 2 && ProcessHandle.of(Long.parseLong(lines.getFirst())).isPresent()
+          ? Optional.of(lines.getLast())
+          : Optional.empty();
+    } catch (IOException | NumberFormatException _) {
+      return Optional.empty();
+    }
+  }
+
+  /**
+   * Announces a server's credentials.
+   *
+   * @param toOtherProcesses whether to write them to the state directory too
+   */
+  static void publish(String server, String credentials, boolean toOtherProcesses) {
+    IN_PROCESS.put(key(server), credentials);
+    Optional<Path> file = file(key(server));
+    if (!toOtherProcesses || file.isEmpty()) {
+      return;
+    }
+    try {
+      Path directory = requireNonNull(file.get().getParent());
+      Files.createDirectories(directory, ZooKeeperDataDirectory.PRIVATE_DIRECTORY);
+      Path temporary = Files.createTempFile(directory, null, null); // Its mode is 0600.
+      Files.writeString(temporary, ProcessHandle.current().pid() + "\n" + credentials + "\n");
+      Files.move(temporary, file.get(), StandardCopyOption.ATOMIC_MOVE);
+    } catch (IOException e) {
+      LOG.log(
+          Level.WARNING,
+          "cannot store the password of the embedded ZooKeeper at {0}: {1}; nodes in other"
+              + " processes need --zookeeper-user with the file {2} of its data directory",
+          server,
+          e,
+          ZooKeeperDataDirectory.USER_FILE);
+    }
+  }
+
+  /** Reverses {@link #publish}, unless another server has taken the address. */
+  static void withdraw(String server, String credentials) {
+    IN_PROCESS.remove(key(server), credentials);
+    Optional<Path> own =
+        file(key(server)).filter(file -> read(file).equals(Optional.of(credentials)));
+    try {
+      if (own.isPresent()) {
+        Files.deleteIfExists(own.get());
+      }
+    } catch (IOException _) {
+      // The file is ignored once this process has ended.
+    }
+  }
+
+  static void addProxy(String proxy, String server) {
+    PROXIES.put(proxy, server);
+  }
+
+  static void removeProxy(String proxy) {
+    PROXIES.remove(proxy);
+  }
+
+  private static Optional<Path> file(String key) {
+    // The name of a cluster, whose data may be in the same directory, cannot begin with a dot.
+    return StateHome.ofCurrentUser()
+        .filter(_ -> key.matches("[\\w.:-]+"))
+        .map(home -> home.resolve("mirrorctl", ".zookeeper-passwords", key));
+  }
+
+  /** Returns the same text for all spellings of an address. */
+  private static String key(String server) {
+    int colon = server.lastIndexOf(':');
+    String host = server.substring(0, colon).replaceAll("[\\[\\]]", "");
+    if (InetAddresses.isInetAddress(host)) {
+      host = InetAddresses.toAddrString(InetAddresses.forString(host));
+    }
+    return (host.equals("localhost") ? "127.0.0.1" : host) + server.substring(colon);
+  }
+}
