@@ -24,6 +24,7 @@ import io.mirrorctl.node.daemon.TargetConfig;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
 import io.mirrorctl.node.targets.IscsiTargetMultipathMode;
 import io.mirrorctl.node.targets.TargetChangeRequest;
+import io.mirrorctl.node.targets.TestInitiators;
 import java.io.Closeable;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -238,7 +239,7 @@ final class IscsiHosts implements Closeable {
     Host head = start("a");
     head.change(new TargetChangeRequest.Create(TARGET, mode));
     head.change(map());
-    head.change(new TargetChangeRequest.Allow(TARGET, TargetChangeRequest.ANY));
+    head.change(TestInitiators.allowAny(TARGET));
     return head;
   }
 

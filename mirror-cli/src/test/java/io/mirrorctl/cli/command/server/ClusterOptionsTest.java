@@ -35,7 +35,7 @@ class ClusterOptionsTest {
           --arbiter exec:true                                          | without --cluster
           --cluster c --zookeeper h:1 --zookeeper-listen h:1           | requires --embedded-zookeeper
           --cluster c --zookeeper h:1 --zookeeper-tls-key k.pem        | need --zookeeper-tls-ca
-          --cluster c --embedded-zookeeper d --zookeeper-user f        | neither users nor TLS
+          --cluster c --embedded-zookeeper d --zookeeper-user f        | generates its own user
           --cluster c --embedded-zookeeper d --zookeeper-listen h      | requires HOST:PORT
           """)
   void invalidOptionsAreAUsageErrorWithAReason(String options, String why) {
