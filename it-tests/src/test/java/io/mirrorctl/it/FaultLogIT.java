@@ -60,7 +60,7 @@ class FaultLogIT {
     Files.writeString(Files.createDirectory(directory.resolve("data")).resolve("myid"), "1");
     Path log = directory.resolve("log");
     Process server =
-        new ProcessBuilder(LauncherCommand.command("zookeeper", config))
+        new ProcessBuilder(LauncherCommand.command("zookeeper", config, "--insecure=zookeeper"))
             .redirectError(log.toFile())
             .start();
     try {

@@ -185,7 +185,12 @@ class OlderVersionsIT {
   }
 
   private List<String> command(String host, Object... arguments) {
-    var command = new ArrayList<>(List.of("env", "XDG_STATE_HOME=" + directory.resolve(host)));
+    var command =
+        new ArrayList<>(
+            List.of(
+                "env",
+                "MIRRORCTL_INSECURE=zookeeper",
+                "XDG_STATE_HOME=" + directory.resolve(host)));
     command.addAll(Jvm.java("-cp", jar(host).toString(), "io.mirrorctl.cli.Main"));
     Arrays.stream(arguments).map(Object::toString).forEach(command::add);
     return command;

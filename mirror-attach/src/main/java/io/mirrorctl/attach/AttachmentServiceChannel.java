@@ -89,7 +89,7 @@ final class AttachmentServiceChannel implements Closeable {
       }
       SharedAttachOptions sharing = request.sharing().get();
       sharing.ioTimeout().ifPresent(timeout -> values.put("io-timeout", timeout.toString()));
-      values.put("force", Boolean.toString(sharing.force()));
+      values.put("force", "true"); // A service of 0.6 requires this key.
       return new Message(MessageType.ATTACH_SHARED, values);
     }
 
@@ -114,8 +114,7 @@ final class AttachmentServiceChannel implements Closeable {
           type == MessageType.ATTACH_SHARED
               ? Optional.of(
                   new SharedAttachOptions(
-                      Optional.ofNullable(values.get("io-timeout")).map(Duration::parse),
-                      Boolean.parseBoolean(get("force"))))
+                      Optional.ofNullable(values.get("io-timeout")).map(Duration::parse)))
               : Optional.empty());
     }
 

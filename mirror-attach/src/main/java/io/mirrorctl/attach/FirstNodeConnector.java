@@ -116,7 +116,7 @@ public final class FirstNodeConnector {
     Optional<SharedAccess> sharing = Optional.empty();
     if (request.sharing().isPresent()) {
       SharedAttachLock.Terms terms = SharingClient.terms(node, client, env);
-      sharing = Optional.of(request.sharing().get().accept(request.array(), terms));
+      sharing = Optional.of(request.sharing().get().accept(terms));
     }
     return new Connection(NbdDevice.attach(node, client, self, sharing, false, env), sharing);
   }

@@ -78,10 +78,7 @@ public record SuspendedAttachment(
           false,
           Optional.empty(),
           AttachmentOwner.USER,
-          // If the cluster has no fencing, the first attachment has accepted that.
-          worker
-              .sharing()
-              .map(access -> new SharedAttachOptions(Optional.of(access.ioTimeout()), true)));
+          worker.sharing().map(access -> new SharedAttachOptions(Optional.of(access.ioTimeout()))));
     }
   }
 

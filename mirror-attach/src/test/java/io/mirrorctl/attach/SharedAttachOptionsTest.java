@@ -15,8 +15,6 @@ import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.SharedAttachLock.Terms;
 import io.mirrorctl.nbd.server.TestServer;
-import io.mirrorctl.node.answer.CommandException;
-import io.mirrorctl.node.answer.ExitCode;
 import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
@@ -27,10 +25,9 @@ import org.junit.jupiter.api.Timeout;
 @Timeout(TestTimeout.SECONDS)
 class SharedAttachOptionsTest {
   private static final UUID CLIENT = new UUID(1, 2);
-  private static final SharedAttachOptions DEFAULTS =
-      new SharedAttachOptions(Optional.empty(), false);
+  private static final SharedAttachOptions DEFAULTS = new SharedAttachOptions(Optional.empty());
   private static final SharedAttachOptions GIVEN =
-      new SharedAttachOptions(Optional.of(Duration.ofSeconds(45)), true);
+      new SharedAttachOptions(Optional.of(Duration.ofSeconds(45)));
 
   private static BlockDeviceAttachment.Request request(String uri, SharedAttachOptions options) {
     return new BlockDeviceAttachment.Request(
@@ -47,16 +44,11 @@ class SharedAttachOptionsTest {
   }
 
   @Test
-  void theClusterSuppliesTheDefaultTimeoutAndMustHaveFencing() throws CommandException {
-    var fenced = new Terms(Duration.ofSeconds(90), Optional.empty());
-    var unfenced = new Terms(Duration.ofSeconds(90), Optional.of("/dev/sdb"));
+  void theClusterSuppliesTheDefaultTimeout() {
+    var terms = new Terms(Duration.ofSeconds(90));
 
-    assertThat(DEFAULTS.accept("vol", fenced).ioTimeout()).hasSeconds(90);
-    assertThat(GIVEN.accept("vol", unfenced).ioTimeout()).hasSeconds(45);
-    assertThatExceptionOfType(CommandException.class)
-        .isThrownBy(() -> DEFAULTS.accept("vol", unfenced))
-        .extracting(CommandException::code)
-        .isEqualTo(ExitCode.PROTECTED);
+    assertThat(DEFAULTS.accept(terms).ioTimeout()).hasSeconds(90);
+    assertThat(GIVEN.accept(terms).ioTimeout()).hasSeconds(45);
   }
 
   @Test

@@ -58,6 +58,7 @@ final class ClassArchiveTrainingRun {
         "--nbd=unix:" + path("node.nbd"),
         "--http=127.0.0.1:0",
         "--cluster=rehearsal",
+        "--fence=none",
         "--zookeeper=" + zookeeper.connectString(),
         "--assemble=vol=%s,%s".formatted(a, b));
     for (String query :

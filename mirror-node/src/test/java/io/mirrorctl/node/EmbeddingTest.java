@@ -152,7 +152,9 @@ class EmbeddingTest {
       LocalMirror.open(array(directory)).close();
       try (var server =
               EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("z")));
-          var node = MirrorNode.join(ClusterConfig.of("c", "n1", server.connectString()));
+          var node =
+              MirrorNode.join(
+                  ClusterConfig.of("c", "n1", server.connectString()).withoutFencing());
           var locks = Locks.connect(server.connectString(), "/shop");
           var _ = locks.acquire("x", LockMode.EX, Duration.ofDays(1))) {
         node.assemble("vol", directory + "/a", directory + "/b");

@@ -100,7 +100,8 @@ class ReleasedDataTest {
         EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")))) {
       fill(zookeeper.connectString());
       try (MirrorNode node =
-          MirrorNode.join(ClusterConfig.of("lab", "n2", zookeeper.connectString()))) {
+          MirrorNode.join(
+              ClusterConfig.of("lab", "n2", zookeeper.connectString()).withoutFencing())) {
         BlockDevice vol = node.assemble("vol", a, b);
         node.awaitInSync("vol", Duration.ofMinutes(2));
         check(vol, "n1", 0);

@@ -4,7 +4,6 @@ import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
-import java.util.Optional;
 
 /**
  * The cluster-wide admission of the hosts that share an array; see docs/protocols/shared.md. It
@@ -17,9 +16,8 @@ public interface SharedAttachLock {
    * What a host must know before it attaches an array as shared.
    *
    * @param defaultIoTimeout the {@link SharedAccess#ioTimeout} that suits the cluster
-   * @param unfencedMember a member to which a node that was declared dead could still write
    */
-  record Terms(Duration defaultIoTimeout, Optional<String> unfencedMember) {}
+  record Terms(Duration defaultIoTimeout) {}
 
   /** The result of a revocation. The ordinals are part of the wire format. */
   enum Revocation {

@@ -31,7 +31,6 @@ import java.util.stream.Collectors;
  * @param socket the control socket of the node that knows the current nodes; empty if the user has
  *     listed them
  * @param host this host's name in the cluster; empty if an earlier release has written the file
- * @param forced whether the user has accepted a cluster without fencing
  */
 public record FailoverConfig(
     String array,
@@ -44,8 +43,7 @@ public record FailoverConfig(
     Optional<BlockDeviceBackend> via,
     Nodes nodes,
     Optional<Path> socket,
-    Optional<String> host,
-    boolean forced) {
+    Optional<String> host) {
   /** The directory of the stored configurations. */
   public static final String DIRECTORY = "/etc/mirrorctl";
 
@@ -71,8 +69,7 @@ public record FailoverConfig(
         via,
         nodes,
         socket,
-        Optional.empty(),
-        false);
+        Optional.empty());
   }
 
   /** The nodes that serve an array, and the certificates for connecting to them. */
@@ -177,7 +174,7 @@ public record FailoverConfig(
     via.ifPresent(value -> values.setProperty("via", value.name()));
     socket.ifPresent(value -> values.setProperty("socket", value.toString()));
     host.ifPresent(value -> values.setProperty("host", value));
-    values.setProperty("force", Boolean.toString(forced));
+
     nodes.store(values);
     return format(values);
   }
@@ -197,8 +194,7 @@ public record FailoverConfig(
           optional(values, "via").map(BlockDeviceBackend::valueOf),
           Nodes.load(values),
           optional(values, "socket").map(Path::of),
-          optional(values, "host"),
-          Boolean.parseBoolean(values.getProperty("force")));
+          optional(values, "host"));
     } catch (IllegalArgumentException e) {
       throw new IOException(
           "%s is damaged (%s); run mirrorctl detach %s --forget --force, and repeat attach --failover"

@@ -255,7 +255,7 @@ public final class AttachCommand extends DiskSubcommand {
         parseArgument(() ->
             ioTimeout.map(text ->
                 new SharedAccess(DurationOptionParser.parse("--io-timeout", text)).ioTimeout()));
-    return Optional.of(new SharedAttachOptions(timeout, failover.isForced()));
+    return Optional.of(new SharedAttachOptions(timeout));
   }
 
   private void checkAvailable(String array, Optional<Path> directory) throws IOException {
@@ -461,9 +461,7 @@ public final class AttachCommand extends DiskSubcommand {
             values.forEach(one -> options.add("--" + key + "=" + one));
           }
         });
-    if (failover.isForced()) {
-      options.add("--force");
-    }
+
     return options;
   }
 

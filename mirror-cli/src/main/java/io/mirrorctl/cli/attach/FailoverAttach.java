@@ -83,7 +83,7 @@ record FailoverAttach(
         new FailoverUnitCheck(host.systemd(), directory)
             .run(options.units(), installed.map(FailoverConfig::boundUnits).orElse(List.of()));
     var check = new FailoverClusterCheck(array, nodes, socket, console, env);
-    UUID uuid = check.run(options.isForced());
+    UUID uuid = check.run();
     var config =
         new FailoverConfig(
             array,
@@ -96,8 +96,7 @@ record FailoverAttach(
             via,
             nodes.forFailover(),
             socket.filter(_ -> rediscover),
-            Optional.of(clusterName()),
-            options.isForced());
+            Optional.of(clusterName()));
     units.check(
         config, units.plan(config, check.mountOptions(mountOptions)), boot.installedFiles());
     var identity = new FailoverIdentity(host, config, HostName.local());

@@ -8,7 +8,6 @@ import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.FailoverClient;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
-import io.mirrorctl.nbd.server.NbdExports;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayDetail;
@@ -35,20 +34,11 @@ record FailoverClusterCheck(
   private static final int XFS_MAGIC = 0x58465342;
   private static final int LARGEST_SECTOR = 4096;
 
-  /**
-   * Runs the checks, and returns the UUID of the array.
-   *
-   * @param force whether to accept a cluster that is not known to have fencing
-   */
-  UUID run(boolean force) throws IOException, InterruptedException {
+  /** Runs the checks, and returns the UUID of the array. */
+  UUID run() throws IOException, InterruptedException {
     if (socket.isEmpty()) {
       checkReleases();
-      UUID uuid = exportedUuid();
-      if (!force) {
-        throw unfenced(
-            "fencing cannot be checked with --nbd; verify that all members are on disk servers, or that the nodes use --fence");
-      }
-      return uuid;
+      return exportedUuid();
     }
     var node = new NodeClient(socket.get());
     ArrayDetail detail = node.call(new NodeRequest.Detail(array));
@@ -59,14 +49,6 @@ record FailoverClusterCheck(
               .formatted(array));
     }
     checkReleases();
-    if (!force && !hasFenceOption(node)) {
-      for (ArrayDetail.Member member : detail.members()) {
-        if (!isOnDiskServer(member.path())) {
-          throw unfenced(
-              "nothing fences the member %s; see mirrorctl help fencing".formatted(member.path()));
-        }
-      }
-    }
     return MdUuid.parse(detail.uuid());
   }
 
@@ -91,13 +73,6 @@ record FailoverClusterCheck(
       }
     }
     throw failure;
-  }
-
-  private CommandException unfenced(String reason) {
-    return new CommandException(
-        ExitCode.PROTECTED,
-        "%s: %s. Without fencing, a host that was paused can overwrite the data of its successor. To accept that risk, add --force"
-            .formatted(array, reason));
   }
 
   private void checkReleases() throws IOException {
@@ -131,22 +106,6 @@ record FailoverClusterCheck(
       }
     }
     throw failure;
-  }
-
-  private static boolean hasFenceOption(NodeClient node) throws IOException, InterruptedException {
-    return node.call(new NodeRequest.Fencing()).required()
-        || String.valueOf(node.call(new NodeRequest.Config()).get("fence"))
-            .contains("reservations");
-  }
-
-  /** A server that is down cannot be checked, and must not keep a host from standing by. */
-  private boolean isOnDiskServer(String member) {
-    try {
-      return NbdUri.hasNbdScheme(member)
-          && description(NbdUri.parse(member)).startsWith(NbdExports.FENCED_DISK);
-    } catch (IOException e) {
-      return true;
-    }
   }
 
   private String description(NbdUri uri) throws IOException {

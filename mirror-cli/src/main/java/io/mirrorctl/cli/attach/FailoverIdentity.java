@@ -41,9 +41,6 @@ record FailoverIdentity(HostSystem host, FailoverConfig config, String kernelNam
           .ifPresent(file -> options.addAll(List.of("--disk-tls-cert", file.toString())));
       tls.key().ifPresent(file -> options.addAll(List.of("--disk-tls-key", file.toString())));
     }
-    if (config.forced() || config.socket().isEmpty()) {
-      options.add("--force");
-    }
     Optional<String> name = clusterName();
     return new Enrollment(
         config.uuid(),

@@ -42,8 +42,7 @@ final class FailoverOptions {
   @Option(
       names = "--force",
       description =
-          "With --failover or --shared, accept a cluster without fencing, where the safety of a"
-              + " takeover depends on the hosts' clocks.")
+          "Has no effect. Scripts and units of earlier releases pass it with --failover or --shared.")
   private boolean force;
 
   /**

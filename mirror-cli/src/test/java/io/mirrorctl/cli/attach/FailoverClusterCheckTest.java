@@ -34,22 +34,21 @@ class FailoverClusterCheckTest {
 
   @Tag("slow")
   @Test
-  void aClusterThatIsNotKnownToFenceNeedsForce() throws Exception {
+  void aNodeOfAClusterReportsTheUuid() throws Exception {
     try (TestCluster cluster = TestCluster.start(directory, "a")) {
       cluster.create("vol", 8 << 20);
       FailoverClusterCheck check = checkOf(cluster.node("a"));
 
-      assertRefused(check, false, ExitCode.PROTECTED);
-      assertThat(check.run(true)).isEqualTo(MdUuid.parse(cluster.node("a").detail("vol").uuid()));
+      assertThat(check.run()).isEqualTo(MdUuid.parse(cluster.node("a").detail("vol").uuid()));
     }
   }
 
   @Test
-  void aNodeWithoutTheFailoverOptionIsRefusedEvenWithForce() throws Exception {
+  void aNodeWithoutTheFailoverOptionIsRefused() throws Exception {
     try (MirrorNode node = MirrorNode.local("a")) {
       var _ = createArray(node);
 
-      assertRefused(checkOf(node), true, ExitCode.FAILED);
+      assertRefused(checkOf(node), ExitCode.FAILED);
     }
   }
 
@@ -87,8 +86,8 @@ class FailoverClusterCheckTest {
         Env.system());
   }
 
-  private static void assertRefused(FailoverClusterCheck check, boolean force, ExitCode code) {
-    assertThatThrownBy(() -> check.run(force))
+  private static void assertRefused(FailoverClusterCheck check, ExitCode code) {
+    assertThatThrownBy(check::run)
         .isInstanceOfSatisfying(CommandException.class, e -> assertThat(e.code()).isEqualTo(code));
   }
 }

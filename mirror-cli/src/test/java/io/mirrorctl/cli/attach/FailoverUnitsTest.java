@@ -87,8 +87,7 @@ class FailoverUnitsTest {
 
     assertThat(enrollment.host()).isEqualTo("h1");
     assertThat(enrollment.profile())
-        .contains(
-            new HostProfile(Optional.of("db1"), List.of("--mount-options", "noatime", "--force")));
+        .contains(new HostProfile(Optional.of("db1"), List.of("--mount-options", "noatime")));
     assertThat(new FailoverIdentity(system.host, old, "db1").enrollment().host()).isEqualTo("db1");
   }
 

@@ -130,7 +130,7 @@ class UnfencedMembersTest {
 
   private String serve(Path disk) throws IOException {
     Path socket = Path.of(disk + ".sock");
-    var nbd = NbdServerConfig.listeningOn(new Endpoint.Unix(socket));
+    var nbd = NbdServerConfig.on(new Endpoint.Unix(socket));
     closer.register(
         DiskServer.start(
             new DiskServer.Config(

@@ -137,14 +137,6 @@ public final class ClusterArray implements Mirror {
     return components.context();
   }
 
-  /** Returns a member whose storage cannot reject the requests of a dead node, if there is one. */
-  public Optional<String> memberWithoutFencing() {
-    return components.array().status().members().stream()
-        .map(ArrayStatus.MemberStatus::disk)
-        .filter(disk -> !components.fencer().canFenceAt(disk))
-        .findFirst();
-  }
-
   /**
    * Returns whether a write that has failed on this node might still reach a member that is in use.
    * A disk server can hold such a write until it accepts this node's next connection. This method

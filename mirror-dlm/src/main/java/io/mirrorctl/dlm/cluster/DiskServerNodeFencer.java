@@ -92,11 +92,6 @@ final class DiskServerNodeFencer {
     }
   }
 
-  /** Returns whether the named disk can reject the requests of a dead node. */
-  boolean canFenceAt(String disk) {
-    return disks.stream().noneMatch(one -> one.name().equals(disk) && !one.supportsFencing());
-  }
-
   /** Unregisters a disk that was not added to the array. */
   void unregister(FenceableDevice disk) {
     disks.remove(disk);

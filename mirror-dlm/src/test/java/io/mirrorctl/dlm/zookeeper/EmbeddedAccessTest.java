@@ -60,9 +60,9 @@ class EmbeddedAccessTest {
       ZooKeeperStore store = node(ZooKeeperOptions.of(server.connectString(), ROOT));
       create(store, "/a");
       create(store, "/a/b");
-      try (ZooKeeper stranger = stranger(server.connectString())) {
-        assertThat(stranger.getData(ROOT + "/a/b", false, null)).asString().isEqualTo("kept");
-      }
+      ZooKeeper stranger = stranger(server.connectString());
+      assertThat(stranger.getData(ROOT + "/a/b", false, null)).asString().isEqualTo("kept");
+      stranger.close();
       store.close();
       store.closed().join();
     }

@@ -17,7 +17,6 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.List;
-import java.util.Optional;
 
 /**
  * The requests about shared attachments that need no admission to the array.
@@ -50,10 +49,7 @@ public final class SharingClient {
             env,
             NbdProtocolConstants.OPT_SHARING_TERMS,
             ClientHandshake.encodeString(uri.export()));
-    Duration timeout = Duration.ofMillis(Integer.toUnsignedLong(reply.getInt()));
-    return new Terms(
-        timeout,
-        Optional.of(printable(UTF_8.decode(reply).toString())).filter(name -> !name.isEmpty()));
+    return new Terms(Duration.ofMillis(Integer.toUnsignedLong(reply.getInt())));
   }
 
   /**

@@ -101,8 +101,7 @@ final class NbdOptionReplyWriter {
   }
 
   void sharingTerms(SharedAttachLock.Terms terms) {
-    writeSharingReply(
-        Math.toIntExact(terms.defaultIoTimeout().toMillis()), terms.unfencedMember().orElse(""));
+    writeSharingReply(Math.toIntExact(terms.defaultIoTimeout().toMillis()), "");
   }
 
   @SuppressWarnings("EnumOrdinal") // The enum documents its ordinals as the wire format.

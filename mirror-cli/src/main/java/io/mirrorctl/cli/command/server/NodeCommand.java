@@ -25,7 +25,6 @@ import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.TargetConfig;
 import io.mirrorctl.node.daemon.VolumeConfig;
 import io.mirrorctl.node.daemon.control.ControlSocketFile;
-import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
 import io.mirrorctl.node.targets.WantedTarget;
 import java.io.IOException;
@@ -210,7 +209,7 @@ public final class NodeCommand extends DiskSubcommand {
             ? config(this.config.get(), console)
             : config(ScanConfig.NONE, List.of(), List.of());
     if (check) {
-      IscsiFrontEnd.check(config);
+      NodeDaemon.check(config);
       for (WantedTarget target : config.targets().wanted()) {
         target.secretFileProblems().forEach(text -> console.note("%s", text));
       }

@@ -141,8 +141,7 @@ public final class NodeCore implements Closeable {
             array ->
                 AttachLocks.start(
                     array,
-                    restartState.attachLock(array, uuid -> failover.orElseThrow().admission(uuid)),
-                    membership),
+                    restartState.attachLock(array, uuid -> failover.orElseThrow().admission(uuid))),
             starter::nameOf,
             addressRegistry::publish,
             addressRegistry::nbdAddresses,

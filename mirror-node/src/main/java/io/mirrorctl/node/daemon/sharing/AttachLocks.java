@@ -3,7 +3,6 @@ package io.mirrorctl.node.daemon.sharing;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.SharedAttachLock;
-import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.arrays.ClusterWideAttachmentLock;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import java.util.Optional;
@@ -16,10 +15,7 @@ import java.util.Optional;
 public record AttachLocks(ExclusiveClientAttachLock exclusive, Optional<SharedAttachLock> shared) {
 
   /** Adds shared attachments to the exclusive lock of an array, if that lock is cluster-wide. */
-  public static AttachLocks start(
-      RunningArray array,
-      ExclusiveClientAttachLock exclusive,
-      Optional<ClusterMembership> membership) {
+  public static AttachLocks start(RunningArray array, ExclusiveClientAttachLock exclusive) {
     if (!(exclusive instanceof ClusterWideAttachmentLock attached)) {
       return new AttachLocks(exclusive, Optional.empty());
     }
@@ -30,10 +26,6 @@ public record AttachLocks(ExclusiveClientAttachLock exclusive, Optional<SharedAt
             array.uuid(),
             clustered.lockspaceContext(),
             clustered.lockspace(),
-            () ->
-                membership.orElseThrow().operations().fencing().required()
-                    ? Optional.empty()
-                    : clustered.memberWithoutFencing(),
             clustered::hasWritesInDoubt);
     return new AttachLocks(exclusive, Optional.of(SharedAttachments.start(target, attached)));
   }

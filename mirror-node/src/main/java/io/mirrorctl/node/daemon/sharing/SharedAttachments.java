@@ -1,7 +1,6 @@
 package io.mirrorctl.node.daemon.sharing;
 
 import com.google.common.util.concurrent.MoreExecutors;
-import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Timeouts;
@@ -43,7 +42,6 @@ public final class SharedAttachments implements SharedAttachLock {
    * A clustered array that this node runs.
    *
    * @param node the incarnation that has joined the lockspace
-   * @param unfencedMember returns {@link SharedAttachLock.Terms#unfencedMember}
    * @param hasWritesInDoubt returns whether a write that has failed might still reach a member
    */
   public record Array(
@@ -51,7 +49,6 @@ public final class SharedAttachments implements SharedAttachLock {
       UUID uuid,
       Lockspace.Node node,
       Lockspace lockspace,
-      Await.Task<Optional<String>> unfencedMember,
       BooleanSupplier hasWritesInDoubt) {}
 
   private final Array array;
@@ -161,9 +158,8 @@ public final class SharedAttachments implements SharedAttachLock {
   }
 
   @Override
-  public Terms terms() throws IOException {
-    return new Terms(
-        Timeouts.sharedIo(array.node().store().sessionTimeout()), array.unfencedMember().run());
+  public Terms terms() {
+    return new Terms(Timeouts.sharedIo(array.node().store().sessionTimeout()));
   }
 
   @Override

@@ -61,7 +61,7 @@ class AttachedWhileSharedTest {
 
   private NodeDaemon start(String name) throws Exception {
     return NodeDaemon.start(
-        NodeConfig.of(ClusterConfig.of("c", name, zookeeper.connectString()))
+        NodeConfig.of(ClusterConfig.of("c", name, zookeeper.connectString()).withoutFencing())
             .withNbd(new Endpoint.Unix(directory.resolve(name + ".nbd"))),
         Env.system());
   }

@@ -145,7 +145,6 @@ class HeldWritesTest {
                 new UUID(7, 7),
                 new Lockspace.Node(node.store(), node.loop(), env, node.standing()),
                 user.lockspace(),
-                Optional::empty,
                 () -> false),
             lock);
     closer.register(sharing::close);

@@ -140,10 +140,9 @@ class SharedNodesTest {
   }
 
   @Test
-  void theTermsNameAMemberWithoutFencing() throws Exception {
+  void theTermsNameTheDefaultTimeout() throws Exception {
     var terms = SharingClient.terms(a, CONFIG, ENV);
     assertThat(terms.defaultIoTimeout()).isEqualTo(Duration.ofSeconds(60));
-    assertThat(terms.unfencedMember()).hasValue(directory.resolve("vol-a.img").toString());
   }
 
   @Test

@@ -49,7 +49,7 @@ class WritesInDoubtTest {
     var sharing =
         SharedAttachments.start(
             new SharedAttachments.Array(
-                "vol", new UUID(7, 7), user.node(), user.lockspace(), Optional::empty, inDoubt),
+                "vol", new UUID(7, 7), user.node(), user.lockspace(), inDoubt),
             new ClusterWideAttachmentLock(
                 user.lockspace(),
                 () -> CompletableFuture.completedFuture(Optional.empty()),
