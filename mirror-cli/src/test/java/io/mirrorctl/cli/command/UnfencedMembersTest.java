@@ -110,10 +110,10 @@ class UnfencedMembersTest {
     CommandRig node = node("n1", config -> config);
     node.succeed("assemble", "m", disks.getFirst(), disks.getLast());
 
-    assertRefused(node.run("bitmap", "m", "clustered"), disks.getFirst());
+    assertRefused(node.run("grow", "m", "--bitmap", "clustered"), disks.getFirst());
 
     node.succeed("regroup", "--fencing", "none");
-    node.succeed("bitmap", "m", "clustered");
+    node.succeed("grow", "m", "--bitmap", "clustered");
   }
 
   private static void assertRefused(Cli.Run run, Path member) {
