@@ -75,6 +75,10 @@ variable "Attempt 1", initiator
   .short 5000 # connection timeout in ms
   .byte 3 # connection attempts
   .fill 6 + 1 + 2 + 16 + 1 + 255, 1, 0
-  .fill 1 + 289, 1, 0 # no CHAP
+  .byte 1, 0 # one-way CHAP
+  .ascii "mirrorctl"
+  .fill 127 - 9, 1, 0
+  .incbin "secret" # 16 characters
+  .fill 1 + 127 + 17, 1, 0
   .byte 0, 1 # active
 end

@@ -123,7 +123,9 @@ class TargetConfigApplierTest extends SingleNodeFixture {
     var credentials = new TargetRecord.ChapCredential("host", secret.toString());
     var host =
         new TargetChangeRequest.Allow(DISKS, HOST, Optional.of(credentials), Optional.empty());
-    var only = new WantedTarget(DISKS, List.of(map()), List.of(host, allow(HOST + "2")));
+    var only =
+        new WantedTarget(
+            DISKS, List.of(map()), List.of(host, TestInitiators.allow(DISKS, HOST + "2")));
     try (var node = new NodeTargetManager("n1", arrays, reports, Env.system());
         var records = new FileTargetStore(directory.resolve("targets"))) {
       node.startFailoverTargets(Optional.empty(), records, () -> true);

@@ -62,8 +62,13 @@ public final class TargetCommand extends NodeRequestCommandGroup {
 
     @Override
     protected final ExitCode run(Console console) throws IOException, InterruptedException {
-      return sendAndPrint(
-          console, new NodeRequest.ChangeTarget(parseArgument(() -> toRequest(target))));
+      String outcome =
+          send(console, new NodeRequest.ChangeTarget(parseArgument(() -> toRequest(target))))
+              .text();
+      CommandOutputReport.Builder report = CommandOutputReport.builder().data("done", outcome);
+      outcome.lines().forEach(report::line);
+      console.print(report.build());
+      return ExitCode.DONE;
     }
   }
 
