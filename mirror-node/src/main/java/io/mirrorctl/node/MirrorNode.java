@@ -426,9 +426,9 @@ public final class MirrorNode implements Closeable {
 
   /**
    * Gives a volume the data of one of its snapshots. The volume keeps its identity, its size, its
-   * settings and all its snapshots. It must be detached and closed on all nodes. First stop any
-   * iSCSI initiator or third-party NBD client that is disconnected, because it could resend its
-   * writes.
+   * settings and all its snapshots. It must be detached and closed on all nodes. An iSCSI initiator
+   * that has not logged out prevents the rollback. First stop any third-party NBD client that is
+   * disconnected, because it could resend its writes.
    *
    * <p>A crash, an interrupt or a lasting I/O error can leave the volume <em>incomplete</em>. It
    * then serves no client until another rollback has finished, and {@link #health} names the
@@ -440,21 +440,49 @@ public final class MirrorNode implements Closeable {
    */
   public VolumeRollback.Result rollback(String snapshot, VolumeRollback.Undo undo)
       throws IOException {
+    return rollback(snapshot, undo, VolumeRollback.Initiators.MAY_RETURN);
+  }
+
+  /**
+   * Works like {@link #rollback(String, VolumeRollback.Undo)}, but can confirm that the iSCSI
+   * initiators that did not log out have been stopped.
+   */
+  public VolumeRollback.Result rollback(
+      String snapshot, VolumeRollback.Undo undo, VolumeRollback.Initiators initiators)
+      throws IOException {
     return sendRollback(
-        new VolumeRollback.Run(SnapshotName.parse(snapshot), undo == VolumeRollback.Undo.NONE));
+        new VolumeRollback.Run(
+            SnapshotName.parse(snapshot),
+            undo == VolumeRollback.Undo.NONE,
+            initiators == VolumeRollback.Initiators.STOPPED));
   }
 
   /** Returns what a rollback would do, or throws its refusal. It reads and changes no data. */
   public VolumeRollback.Plan planRollback(String snapshot, VolumeRollback.Undo undo)
       throws IOException {
+    return planRollback(snapshot, undo, VolumeRollback.Initiators.MAY_RETURN);
+  }
+
+  /** Plans a {@link #rollback(String, VolumeRollback.Undo, VolumeRollback.Initiators)}. */
+  public VolumeRollback.Plan planRollback(
+      String snapshot, VolumeRollback.Undo undo, VolumeRollback.Initiators initiators)
+      throws IOException {
     return sendRollback(
         new VolumeRollback.Check(
-            SnapshotName.parse(snapshot), undo == VolumeRollback.Undo.NONE, Optional.empty()));
+            SnapshotName.parse(snapshot),
+            undo == VolumeRollback.Undo.NONE,
+            Optional.empty(),
+            initiators == VolumeRollback.Initiators.STOPPED));
   }
 
   private <T> T sendRollback(VolumeRollback<T> request) throws IOException {
     return withApiErrorMessages(
-        new ApiOptionNames(Map.of(Option.NO_UNDO, "VolumeRollback.Undo.NONE")),
+        new ApiOptionNames(
+            Map.of(
+                Option.NO_UNDO,
+                "VolumeRollback.Undo.NONE",
+                Option.INITIATORS_STOPPED,
+                "VolumeRollback.Initiators.STOPPED")),
         () -> node.execute(request, EmbeddedCopyClient.CLONE));
   }
 

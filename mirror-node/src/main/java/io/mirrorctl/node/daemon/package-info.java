@@ -25,8 +25,9 @@
  * VolumeChange.Deleted}, {@link SnapshotDetail}, {@link SnapshotSchedule}, {@link
  * SnapshotChange.Scheduled}, {@link SnapshotChange.Deleted}, {@link VolumeCopy.Target}, {@link
  * VolumeCopy.Filled}, {@link VolumeCopy.Exported}, {@link VolumeCopy.Backup}, {@link
- * VolumeRollback.Undo}, {@link VolumeRollback.Plan}, {@link VolumeRollback.Result}, {@link
- * WantedArray}, {@link NodeRequest.Assemble}, {@link HttpAddress}, {@link ArrayDetail}, {@link
- * SyncState}, {@link DiskChange} and {@link NodeEvent}. The rest may change in any release.
+ * VolumeRollback.Undo}, {@link VolumeRollback.Initiators}, {@link VolumeRollback.Plan}, {@link
+ * VolumeRollback.Result}, {@link WantedArray}, {@link NodeRequest.Assemble}, {@link HttpAddress},
+ * {@link ArrayDetail}, {@link SyncState}, {@link DiskChange} and {@link NodeEvent}. The rest may
+ * change in any release.
  */
 package io.mirrorctl.node.daemon;
