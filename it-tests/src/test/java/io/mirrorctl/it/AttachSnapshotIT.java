@@ -35,7 +35,8 @@ class AttachSnapshotIT {
   @BeforeEach
   void start() throws Exception {
     HostPrerequisites.requireRoot();
-    HostPrerequisites.requirePrograms("losetup", "mkfs.ext4", "mkfs.xfs", "sfdisk", "partx");
+    HostPrerequisites.requirePrograms(
+        "losetup", "mkfs.ext4", "mkfs.xfs", "sfdisk", "partx", "udevadm");
     live = directory.resolve("live");
     old = directory.resolve("old");
     Path state = Files.createDirectory(directory.resolve("state"));
@@ -107,12 +108,47 @@ class AttachSnapshotIT {
         .status();
   }
 
+  private static void assertIgnoredByUdev(Path device) {
+    assertThat(runUdev(device, "/dev/null")).contains("/dev/disk/by-uuid/");
+    assertThat(runUdev(device, "../packaging/udev/11-mirrorctl-snapshot.rules"))
+        .contains("DM_UDEV_DISABLE_OTHER_RULES_FLAG=1")
+        .doesNotContain("/dev/disk/by-uuid/", "ID_FS_TYPE");
+  }
+
+  /** Returns the properties that udev assigns. It creates its links in a private {@code /dev}. */
+  private static String runUdev(Path device, String rules) {
+    String script =
+        """
+        mount -t tmpfs none /run
+        mkdir -p /run/udev/rules.d /run/dev
+        cat "$2" >/run/udev/rules.d/11-test.rules
+        cp -a "$1" /dev/null /dev/urandom /run/dev/
+        mount --no-mtab --bind /run/dev /dev
+        udevadm test --action=change "/sys/class/block/${1#/dev/}"
+        """;
+    return Tool.of(
+            "unshare",
+            "--mount",
+            "--net",
+            "sh",
+            "-ec",
+            script,
+            "sh",
+            device,
+            Path.of(rules).toAbsolutePath())
+        .run()
+        .out();
+  }
+
   private void checkBesideVolume(String type) throws Exception {
     String snapshot = type + "@a";
     create(type, 300 << 20);
     var _ = attach(type, "--at", live, "--mkfs", type);
     snapshotSyncedFile(type, "a");
-    var _ = attach(snapshot, "--at", old);
+    assertThat(mirrorctl("attach", snapshot, "--via", "nbd").runUnchecked().status()).isEqualTo(2);
+    Path device = attach(snapshot, "--at", old, "-o", "suid,dev");
+    assertThat(Tool.of("findmnt", "-no", "OPTIONS", old).run().out()).contains("nosuid,nodev");
+    assertIgnoredByUdev(device);
     assertThat(old.resolve("file")).hasContent("before");
     assertThat(live.resolve("file")).hasContent("after");
     assertThat(Files.getFileStore(old).isReadOnly()).isTrue();
@@ -163,6 +199,7 @@ class AttachSnapshotIT {
     disk = attach(snapshot);
     assertThat(mirrorctl("attach", snapshot).runUnchecked().status()).isOne();
     Tool.of("partx", "-a", disk).run();
+    assertIgnoredByUdev(Path.of(disk + "p1"));
     Tool.of("mount", "-o", "ro", disk + "p1", old).run();
     assertThat(old.resolve("file")).hasContent("before");
 

@@ -28,8 +28,9 @@ public final class BlockDeviceBackendSelector {
   /**
    * Returns the requested backend, or the default backend of this host if none is requested.
    *
-   * @param warnings receives a warning if the result is NBD and the kernel is not known to be safe
-   * @throws CommandException if the requested backend is unavailable, or if both are
+   * @param warnings receives a warning if NBD is requested and the kernel is not known to be safe
+   * @throws CommandException if the requested backend is unavailable, or if none is requested and
+   *     no safe one is available
    */
   public static BlockDeviceBackend select(
       Optional<BlockDeviceBackend> requested, Consumer<String> warnings) throws CommandException {
@@ -47,6 +48,14 @@ public final class BlockDeviceBackendSelector {
       throws CommandException {
     boolean safe = isNbdSafe(kernel);
     BlockDeviceBackend backend = requested.isPresent() ? requested.get() : byDefault(safe, works);
+    if (backend == BlockDeviceBackend.NBD && !safe && requested.isEmpty()) {
+      throw new CommandException(
+          ExitCode.FAILED,
+          ("the NBD client of Linux %s may fail the device when a writing program receives a"
+                  + " signal, and the alternative requires %s; run modprobe -a fuse loop, or upgrade"
+                  + " to Linux %d.%d or later. If your kernel has the fix, use --via nbd")
+              .formatted(kernel, BlockDeviceBackend.FUSE.requirements(), FIXED_MAJOR, FIXED_MINOR));
+    }
     if (backend == BlockDeviceBackend.NBD && !safe) {
       warnings.accept(
           ("the NBD client of Linux %s may fail the device when a writing program receives a"
@@ -54,6 +63,28 @@ public final class BlockDeviceBackendSelector {
               .formatted(kernel, FIXED_MAJOR, FIXED_MINOR, BlockDeviceBackend.FUSE.requirements()));
     }
     return backend;
+  }
+
+  /**
+   * Returns the backend for a snapshot. Only a loop device has a backing file, by which the rule in
+   * {@code packaging/udev} tells a snapshot from its volume.
+   *
+   * @throws CommandException if NBD is requested, or if the host cannot create such a device
+   */
+  public static BlockDeviceBackend forSnapshot(Optional<BlockDeviceBackend> requested)
+      throws CommandException {
+    if (requested.equals(Optional.of(BlockDeviceBackend.NBD))) {
+      throw new CommandException(
+          ExitCode.USAGE,
+          "--via nbd does not apply to a snapshot, because udev would mistake the device for the volume; omit it");
+    }
+    if (!BlockDeviceBackend.FUSE.works()) {
+      throw new CommandException(
+          ExitCode.FAILED,
+          "this host cannot attach a snapshot, which requires %s; run modprobe -a fuse loop, or make a volume with mirrorctl create NAME --from VOLUME@NAME"
+              .formatted(BlockDeviceBackend.FUSE.requirements()));
+    }
+    return BlockDeviceBackend.FUSE;
   }
 
   private static BlockDeviceBackend byDefault(

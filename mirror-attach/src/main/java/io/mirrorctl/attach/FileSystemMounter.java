@@ -77,7 +77,7 @@ public final class FileSystemMounter {
     // With the check, the snapshot would also keep its volume from being mounted later.
     String all = type.equals(XfsUuidCheck.TYPE) ? XfsUuidCheck.disabledIn(options) : options;
     try {
-      runMount("auto", all + ",ro", device, directory);
+      runMount("auto", all + ",ro,nosuid,nodev", device, directory);
     } catch (ExternalProgramRunner.ProgramFailedException e) {
       throw new CommandException(
           ExitCode.FAILED,

@@ -29,11 +29,11 @@ class BlockDeviceBackendSelectorTest {
     "6.15.0-rc1,             NBD FUSE,     , NBD,  0",
     "7.0,                    NBD FUSE,     , NBD,  0",
     "7.0,                    FUSE,         , FUSE, 0",
-    "6.12.1,                 NBD,          , NBD,  1",
+    "6.12.1,                 NBD,      NBD , NBD,  1",
     "6.12.1,                 NBD FUSE, NBD , NBD,  1",
     "7.0,                    NBD FUSE, FUSE, FUSE, 0"
   })
-  void nbdIsTheDefaultOnlyWhereItIsSafeOrTheOnlyBackend(
+  void nbdIsTheDefaultOnlyWhereItIsSafe(
       String kernel,
       String working,
       BlockDeviceBackend requested,
@@ -56,5 +56,13 @@ class BlockDeviceBackendSelectorTest {
             BlockDeviceBackendSelector.select(Optional.empty(), "7.0", _ -> false, warnings::add))
         .isInstanceOfSatisfying(
             CommandException.class, e -> assertThat(e.code()).isEqualTo(ExitCode.FAILED));
+  }
+
+  @Test
+  void anUnsafeNbdClientIsNeverChosenAutomatically() {
+    assertThatThrownBy(() ->
+            BlockDeviceBackendSelector.select(
+                Optional.empty(), "6.12.1", BlockDeviceBackend.NBD::equals, warnings::add))
+        .hasMessageContaining("--via nbd");
   }
 }

@@ -23,6 +23,7 @@ import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Optional;
 
 /**
  * The images of a {@link DirectoryPool}. The manifest gets its final name before the image and is
@@ -122,6 +123,12 @@ final class DirectoryImages implements PoolImages {
                   + " mirrorctl setup --pool a blank disk, and move the volume there with mirrorctl"
                   + " replace")
               .formatted(pool.path()));
+    }
+    Optional<String> defect = ReflinkDefect.ofRunningKernel();
+    if (defect.isPresent()) {
+      throw new PoolException(
+          Reason.NOT_SUPPORTED,
+          "pool %s refuses snapshots, because %s on its host".formatted(pool.path(), defect.get()));
     }
   }
 

@@ -222,4 +222,18 @@ class SingleHostSnapshotsTest {
     host.run(0, "delete", "db@x", "--force");
     eventually(() -> assertThat(snapshotFiles()).isEmpty());
   }
+
+  @Tag("slow")
+  @Test
+  void aKernelThatDamagesSnapshotsGetsNone() throws Exception {
+    String kernel = System.setProperty("os.version", "6.12.95");
+    try {
+      assertThat(host.run(1, "snapshot", "db@a").err()).contains("boot Linux 6.12.96");
+      assertThat(listed("snapshot", "--list", "--json")).isEmpty();
+      System.setProperty("os.version", "6.12.96");
+      host.run(0, "snapshot", "db@a");
+    } finally {
+      System.setProperty("os.version", kernel);
+    }
+  }
 }
