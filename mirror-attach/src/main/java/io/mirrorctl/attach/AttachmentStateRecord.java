@@ -5,6 +5,7 @@ import static java.nio.charset.StandardCharsets.ISO_8859_1;
 import io.mirrorctl.attach.worker.WorkerConfig;
 import io.mirrorctl.core.block.LockFile;
 import io.mirrorctl.core.block.MountPoint;
+import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.node.answer.CommandException;
@@ -18,7 +19,6 @@ import java.nio.file.Files;
 import java.nio.file.NoSuchFileException;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
-import java.nio.file.attribute.PosixFilePermissions;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
@@ -112,9 +112,7 @@ public record AttachmentStateRecord(
 
   static Path createDirectory(String name) throws IOException {
     Path directory = directory(name);
-    Files.createDirectories(
-        directory,
-        PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rwx------")));
+    PrivateFiles.createDirectories(directory);
     return directory;
   }
 
@@ -317,7 +315,7 @@ public record AttachmentStateRecord(
     state.store(text, null);
     Path file = directory(name).resolve(STATE_FILE);
     Path temporary = file.resolveSibling(STATE_FILE + ".new");
-    Files.writeString(temporary, text.toString());
+    PrivateFiles.writeString(temporary, text.toString());
     Files.move(temporary, file, StandardCopyOption.ATOMIC_MOVE);
   }
 

@@ -4,6 +4,7 @@ import io.mirrorctl.attach.worker.DeviceDescriptors;
 import io.mirrorctl.attach.worker.NativeFileDescriptor;
 import io.mirrorctl.attach.worker.WorkerConfig;
 import io.mirrorctl.core.block.LockFile;
+import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
@@ -230,7 +231,7 @@ public final class BlockDeviceAttachment implements Closeable {
       onCreated.accept(this);
       Path directory = AttachmentStateRecord.directory(array);
       Files.move(
-          Files.writeString(
+          PrivateFiles.writeString(
               directory.resolve(AttachmentStateRecord.CONFIG_FILE + ".new"), config.encode()),
           directory.resolve(AttachmentStateRecord.CONFIG_FILE),
           StandardCopyOption.ATOMIC_MOVE);

@@ -4,6 +4,7 @@ import io.mirrorctl.attach.worker.AttachedDeviceGeometry;
 import io.mirrorctl.attach.worker.FuseChannel;
 import io.mirrorctl.attach.worker.NativeFileDescriptor;
 import io.mirrorctl.core.block.MountPoint;
+import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
@@ -40,7 +41,7 @@ public enum BlockDeviceBackend {
         server.serve(sockets.getLast());
         Path device = KernelNbdConfigurator.connect(kernelEnd, geometry);
         try {
-          Files.writeString(
+          PrivateFiles.writeString(
               directory.resolve(CLIENT_PID_FILE), Files.readString(sysfsPath(device, "pid")));
         } catch (IOException e) {
           ExternalProgramRunner.run("nbd-client", "-d", device.toString());
@@ -117,7 +118,7 @@ public enum BlockDeviceBackend {
       boolean done = false;
       try {
         Path file = directory.resolve(BACKING_FILE);
-        Files.writeString(file, "");
+        PrivateFiles.writeString(file, "");
         server.serve(FuseChannel.mount(file));
         // A loop device uses the file size that the kernel has cached, which is 0 until a stat.
         ExternalProgramRunner.run("stat", file.toString());

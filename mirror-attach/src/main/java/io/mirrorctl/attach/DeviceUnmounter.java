@@ -5,6 +5,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.MountPoint;
+import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
@@ -182,7 +183,8 @@ record DeviceUnmounter(String array, Path disk, Consumer<String> notes) {
         continue;
       }
       Path directory =
-          Files.createDirectories(AttachmentStateRecord.directory(array).resolve(THAW_DIRECTORY));
+          PrivateFiles.createDirectories(
+              AttachmentStateRecord.directory(array).resolve(THAW_DIRECTORY));
       // The kernel accepts only the mode that the existing instance has.
       for (String mode : List.of("ro", "rw")) {
         if (succeeds(

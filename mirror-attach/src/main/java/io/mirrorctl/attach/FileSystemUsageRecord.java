@@ -1,5 +1,6 @@
 package io.mirrorctl.attach;
 
+import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.node.daemon.FileSystemUsage;
 import io.mirrorctl.node.daemon.FileSystemUsage.Amount;
 import java.io.IOException;
@@ -35,7 +36,7 @@ record FileSystemUsageRecord(String binding, long timeMillis, List<FileSystemUsa
       put(values, i + ".inodes", usage.inodes());
     }
     Path temporary = file.resolveSibling(file.getFileName() + ".new");
-    try (var writer = Files.newBufferedWriter(temporary)) {
+    try (var writer = Files.newBufferedWriter(PrivateFiles.writeString(temporary, ""))) {
       values.store(writer, null);
     }
     Files.move(temporary, file, StandardCopyOption.ATOMIC_MOVE);

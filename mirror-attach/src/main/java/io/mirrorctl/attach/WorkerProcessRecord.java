@@ -2,6 +2,7 @@ package io.mirrorctl.attach;
 
 import com.google.common.base.Splitter;
 import com.google.common.primitives.Longs;
+import io.mirrorctl.core.block.PrivateFiles;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.file.Files;
@@ -26,7 +27,7 @@ record WorkerProcessRecord(Path file) {
             .filter(old -> AttachmentStateRecord.processIdentity(old.pid()).equals(identity))
             .ifPresent(WorkerProcess::kill);
       }
-      Files.writeString(file, AttachmentStateRecord.processIdentity(pid));
+      PrivateFiles.writeString(file, AttachmentStateRecord.processIdentity(pid));
     } catch (IOException e) {
       LOG.log(Level.WARNING, "cannot record the worker process in {0}: {1}", file, e);
     }

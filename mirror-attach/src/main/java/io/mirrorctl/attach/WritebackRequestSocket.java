@@ -1,5 +1,6 @@
 package io.mirrorctl.attach;
 
+import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.net.Endpoint;
@@ -70,7 +71,7 @@ final class WritebackRequestSocket implements Closeable {
     Files.deleteIfExists(path);
     ServerSocketChannel listener = ServerSocketChannel.open(StandardProtocolFamily.UNIX);
     try {
-      listener.bind(UnixDomainSocketAddress.of(path));
+      PrivateFiles.bind(listener, path, 0);
     } catch (IOException e) {
       listener.close();
       throw new IOException("cannot listen at %s: %s".formatted(path, e.getMessage()), e);

@@ -13,6 +13,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.DeviceChannel;
 import io.mirrorctl.core.block.FileDevice;
+import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.core.block.SparseFileInitializer;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
@@ -138,7 +139,7 @@ public final class LocalMirror implements Mirror {
     List<Path> created = new ArrayList<>();
     try {
       for (Path disk : pathsOf(spec)) {
-        created.add(Files.createFile(disk));
+        created.add(PrivateFiles.createFile(disk));
         SparseFileInitializer.initialize(disk, Math.ceilDiv(size + metadata, 1 << 20) << 20);
       }
     } catch (IOException e) {

@@ -3,6 +3,7 @@ package io.mirrorctl.attach.failover;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static java.util.Objects.requireNonNull;
 
+import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.nbd.failover.FailoverLease.Checkpoint;
 import java.io.IOException;
 import java.io.InputStream;
@@ -92,7 +93,7 @@ public record FailoverDirectory(Path path) {
   /** Replaces a file with the text and a newline. */
   public void write(File file, String text) throws IOException {
     Path staged = path.resolve(file.fileName + "." + ProcessHandle.current().pid());
-    Files.writeString(staged, text.isEmpty() ? "" : text + "\n");
+    PrivateFiles.writeString(staged, text.isEmpty() ? "" : text + "\n");
     Files.move(staged, path.resolve(file.fileName), StandardCopyOption.ATOMIC_MOVE);
   }
 

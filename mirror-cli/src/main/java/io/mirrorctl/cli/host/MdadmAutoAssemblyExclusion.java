@@ -5,6 +5,7 @@ import static java.nio.file.StandardOpenOption.CREATE;
 import static java.nio.file.StandardOpenOption.WRITE;
 
 import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.nbd.NbdUri;
@@ -14,6 +15,7 @@ import java.nio.channels.FileChannel;
 import java.nio.file.DirectoryStream;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.nio.file.attribute.PosixFilePermissions;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -102,7 +104,7 @@ public record MdadmAutoAssemblyExclusion(HostSystem host, Consumer<String> notes
       }
       for (var change : changes(array, running.arrayLines()).entrySet()) {
         Files.createDirectories(change.getKey().getParent());
-        SizeLimitedFileIo.replace(change.getKey(), change.getValue().text().getBytes(ISO_8859_1));
+        replace(change.getKey(), change.getValue().text());
       }
       notes.accept(
           "added this line to %s, so that Linux does not assemble the array: %s"
@@ -118,6 +120,16 @@ public record MdadmAutoAssemblyExclusion(HostSystem host, Consumer<String> notes
       notes.accept("mdadm's configuration cannot be changed: %s; %s".formatted(e, advice(array)));
       return false;
     }
+  }
+
+  /** Replaces one of mdadm's files, which other users may read, and keeps its mode. */
+  private static void replace(Path file, String text) throws IOException {
+    Files.setPosixFilePermissions(
+        PrivateFiles.writeString(file.resolveSibling(file.getFileName() + ".new"), ""),
+        Files.exists(file)
+            ? Files.getPosixFilePermissions(file)
+            : PosixFilePermissions.fromString("rw-r--r--"));
+    SizeLimitedFileIo.replace(file, text.getBytes(ISO_8859_1));
   }
 
   /**

@@ -20,7 +20,6 @@ import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.file.Files;
-import java.nio.file.attribute.PosixFilePermissions;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashSet;
@@ -86,9 +85,7 @@ public final class HostUpgradeTurn implements UpgradeTurn {
 
   private static LockFile lock(HostSystem host) throws IOException {
     Files.createDirectories(host.path("/run"));
-    return LockFile.tryAcquire(
-            host.path(LOCK),
-            PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rw-------")))
+    return LockFile.tryAcquire(host.path(LOCK))
         .orElseThrow(() ->
             new CommandException(
                 ExitCode.FAILED,

@@ -3,6 +3,7 @@ package io.mirrorctl.core.array;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
+import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
@@ -44,6 +45,7 @@ public record NewFiles(List<Path> files, long fileBytes, long arrayBytes, long c
     List<BlockDevice> disks = new ArrayList<>();
     try {
       for (Path path : files) {
+        PrivateFiles.open(path).close();
         try (var file = new RandomAccessFile(path.toFile(), "rw")) {
           file.setLength(fileBytes);
         }

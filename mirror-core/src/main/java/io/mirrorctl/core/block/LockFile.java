@@ -6,13 +6,10 @@ import java.nio.channels.FileChannel;
 import java.nio.channels.OverlappingFileLockException;
 import java.nio.file.Files;
 import java.nio.file.Path;
-import java.nio.file.StandardOpenOption;
 import java.nio.file.attribute.BasicFileAttributes;
-import java.nio.file.attribute.FileAttribute;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Optional;
-import java.util.Set;
 
 /**
  * An advisory lock that gives this process exclusive use of a file. The lock is held on an empty
@@ -33,21 +30,14 @@ public final class LockFile implements Closeable {
     this.channel = channel;
   }
 
-  /**
-   * Locks the file. Returns empty if another process or this process already holds the lock.
-   *
-   * @param attributes the attributes of the lock file, if it has to be created
-   */
-  public static Optional<LockFile> tryAcquire(Path file, FileAttribute<?>... attributes)
-      throws IOException {
+  /** Locks the file. Returns empty if another process or this process already holds the lock. */
+  public static Optional<LockFile> tryAcquire(Path file) throws IOException {
     Path path = file.resolveSibling(file.getFileName() + ".lock");
     synchronized (HELD) {
       if (Files.exists(path) && HELD.containsKey(inode(path))) {
         return Optional.empty();
       }
-      FileChannel channel =
-          FileChannel.open(
-              path, Set.of(StandardOpenOption.CREATE, StandardOpenOption.WRITE), attributes);
+      FileChannel channel = PrivateFiles.open(path);
       LockFile lock = null;
       try {
         Object inode = inode(path);

@@ -8,7 +8,6 @@ import java.nio.file.Files;
 import java.nio.file.LinkOption;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
-import java.nio.file.StandardOpenOption;
 
 /**
  * A small file that can be replaced atomically even when its file system is full. It implements
@@ -105,7 +104,7 @@ final class PreallocatedAtomicFile {
   }
 
   private FileChannel openSpare() throws IOException {
-    return FileChannel.open(spare, StandardOpenOption.CREATE, StandardOpenOption.WRITE);
+    return PrivateFiles.open(spare);
   }
 
   private static void write(FileChannel out, byte[] content) throws IOException {

@@ -79,16 +79,12 @@ public final class SizeLimitedFileIo {
   /**
    * Atomically replaces or creates a file. The file always has either its old or its new content,
    * and the new content is durable when this method returns. This method uses a temporary file,
-   * whose name is the file's name plus {@code .new}.
+   * whose name is the file's name plus {@code .new}. The result is private, unless the caller has
+   * created that file with another mode.
    */
   public static void replace(Path file, byte[] content) throws IOException {
     Path temporary = file.resolveSibling(file.getFileName() + ".new");
-    try (FileChannel out =
-        FileChannel.open(
-            temporary,
-            StandardOpenOption.CREATE,
-            StandardOpenOption.WRITE,
-            StandardOpenOption.TRUNCATE_EXISTING)) {
+    try (FileChannel out = PrivateFiles.open(temporary, StandardOpenOption.TRUNCATE_EXISTING)) {
       ByteBuffer bytes = ByteBuffer.wrap(content);
       while (bytes.hasRemaining()) {
         int _ = out.write(bytes);

@@ -8,7 +8,6 @@ import java.nio.charset.CharacterCodingException;
 import java.nio.file.Files;
 import java.nio.file.NoSuchFileException;
 import java.nio.file.Path;
-import java.nio.file.attribute.FileAttribute;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -86,10 +85,10 @@ public final class StateFile {
   }
 
   /**
-   * Durably creates the file's directory and any missing parents. A write does not create them,
-   * because for some files a missing directory means that the state has been lost.
+   * Durably creates the file's directory and any missing parents, all private. A write does not
+   * create them, because for some files a missing directory means that the state has been lost.
    */
-  public void createDirectories(FileAttribute<?>... attributes) throws IOException {
+  public void createDirectories() throws IOException {
     List<Path> missing = new ArrayList<>();
     for (Path directory = path.toAbsolutePath().getParent();
         directory != null && !Files.isDirectory(directory);
@@ -97,7 +96,7 @@ public final class StateFile {
       missing.add(directory);
     }
     for (Path directory : missing.reversed()) {
-      Files.createDirectories(directory, attributes);
+      PrivateFiles.createDirectories(directory);
       SizeLimitedFileIo.flushDirectory(directory);
     }
   }

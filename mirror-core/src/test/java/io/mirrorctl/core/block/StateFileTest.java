@@ -129,7 +129,7 @@ class StateFileTest {
     assertThatIOException().isThrownBy(() -> file.write("new"));
 
     var ownerOnly = PosixFilePermissions.fromString("rwx------");
-    file.createDirectories(PosixFilePermissions.asFileAttribute(ownerOnly));
+    file.createDirectories();
     file.write("new");
 
     assertThat(Files.getPosixFilePermissions(directory.resolve("a/b"))).isEqualTo(ownerOnly);

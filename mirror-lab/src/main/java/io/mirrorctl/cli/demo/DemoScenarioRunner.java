@@ -7,6 +7,7 @@ import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.soak.LocalTestServers;
 import io.mirrorctl.cli.soak.TestArrayMemberFiles;
+import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.CommandException;
@@ -79,7 +80,7 @@ record DemoScenarioRunner(DemoInputFile input, Optional<Path> keep, Console cons
 
   private static void createDirectory(Path directory) throws IOException {
     try {
-      Files.createDirectories(directory);
+      PrivateFiles.createDirectories(directory);
     } catch (FileSystemException e) {
       throw new CommandException(
           ExitCode.FAILED,

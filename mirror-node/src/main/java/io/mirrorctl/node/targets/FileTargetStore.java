@@ -14,7 +14,6 @@ import java.nio.file.FileSystemException;
 import java.nio.file.Files;
 import java.nio.file.NoSuchFileException;
 import java.nio.file.Path;
-import java.nio.file.attribute.PosixFilePermissions;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -97,8 +96,7 @@ final class FileTargetStore implements TargetStore {
   @Override
   public void put(TargetRecord target) throws IOException {
     StateFile file = stateFile(file(target.name()));
-    file.createDirectories(
-        PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rwx------")));
+    file.createDirectories();
     lock();
     file.write(target.encode());
   }

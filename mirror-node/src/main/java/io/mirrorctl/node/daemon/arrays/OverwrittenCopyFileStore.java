@@ -1,13 +1,13 @@
 package io.mirrorctl.node.daemon.arrays;
 
 import io.mirrorctl.core.array.internal.integrity.OverwrittenCopyArchiver;
+import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.node.daemon.NodeConfig;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.FileTime;
-import java.nio.file.attribute.PosixFilePermissions;
 import java.util.Collections;
 import java.util.Comparator;
 import java.util.HashMap;
@@ -77,9 +77,7 @@ public final class OverwrittenCopyFileStore implements OverwrittenCopyArchiver.A
 
   @Override
   public void store(OverwrittenCopyArchiver.Copy copy) throws IOException {
-    Files.createDirectories(
-        directory,
-        PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rwx------")));
+    PrivateFiles.createDirectories(directory);
     byte[] data = new byte[copy.data().remaining()];
     copy.data().get(data);
     if (makeRoom(data.length)) {

@@ -6,6 +6,7 @@ import io.mirrorctl.core.array.Growth;
 import io.mirrorctl.core.array.RefusedByPeerException;
 import io.mirrorctl.core.array.SearchTime;
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.content.DiskContentSize;
@@ -69,7 +70,10 @@ final class ArrayManagementCommands {
         array,
         request.disk(),
         request.force(),
-        disk -> array.members().add(disk, request.force()),
+        disk -> {
+          array.members().add(disk, request.force());
+          FileDevice.makePrivate(disk);
+        },
         (shared, disk) -> shared.add(disk, request.force(), searchTimeout(array, disk, listener)));
   }
 
@@ -162,7 +166,10 @@ final class ArrayManagementCommands {
         array,
         request.with(),
         request.force(),
-        disk -> array.members().replace(request.disk(), disk, request.force()),
+        disk -> {
+          array.members().replace(request.disk(), disk, request.force());
+          FileDevice.makePrivate(disk);
+        },
         (shared, disk) ->
             shared.replace(
                 request.disk(), disk, request.force(), searchTimeout(array, disk, listener)));

@@ -4,6 +4,7 @@ import static com.google.common.base.Strings.isNullOrEmpty;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.mirrorctl.core.block.LockFile;
+import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.ListeningSocket;
@@ -22,7 +23,6 @@ import java.nio.file.Files;
 import java.nio.file.LinkOption;
 import java.nio.file.Path;
 import java.nio.file.attribute.BasicFileAttributes;
-import java.nio.file.attribute.PosixFilePermissions;
 import java.nio.file.attribute.UserPrincipal;
 import java.util.Map;
 import java.util.Optional;
@@ -113,16 +113,11 @@ public final class ControlSocketFile implements Closeable {
     checkLength(path);
     Optional<LockFile> acquired;
     try {
-      Files.createDirectories(
-          path.getParent(),
-          PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rwx------")));
+      PrivateFiles.createDirectories(path.getParent());
       if (hasListener(path)) {
         throw inUse(path);
       }
-      acquired =
-          LockFile.tryAcquire(
-              path,
-              PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rw-------")));
+      acquired = LockFile.tryAcquire(path);
     } catch (FileSystemException e) {
       throw new CommandException(
           ExitCode.FAILED,
@@ -183,8 +178,7 @@ public final class ControlSocketFile implements Closeable {
   private static ServerSocketChannel bind(Path path) throws IOException {
     ServerSocketChannel channel = ServerSocketChannel.open(StandardProtocolFamily.UNIX);
     try {
-      channel.bind(UnixDomainSocketAddress.of(path), BACKLOG);
-      Files.setPosixFilePermissions(path, PosixFilePermissions.fromString("rw-------"));
+      PrivateFiles.bind(channel, path, BACKLOG);
       return channel;
     } catch (IOException | RuntimeException e) {
       channel.close();

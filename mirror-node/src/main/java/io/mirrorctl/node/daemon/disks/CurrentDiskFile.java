@@ -1,10 +1,9 @@
 package io.mirrorctl.node.daemon.disks;
 
-import static java.nio.file.StandardOpenOption.CREATE;
 import static java.nio.file.StandardOpenOption.READ;
-import static java.nio.file.StandardOpenOption.WRITE;
 
 import io.mirrorctl.core.array.internal.assembly.StartEvidence.SuperblockVersion;
+import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.core.block.StateFile;
 import io.mirrorctl.core.block.StateFile.FailurePolicy;
 import io.mirrorctl.node.daemon.ControlSocketJsonSettings;
@@ -92,7 +91,7 @@ final class CurrentDiskFile {
   /** Durably renews the stamp, and returns its value for the next {@link #write}. */
   String renewStamp() throws IOException {
     file.createDirectories();
-    try (FileChannel channel = FileChannel.open(stamp, CREATE, WRITE)) {
+    try (FileChannel channel = PrivateFiles.open(stamp)) {
       Files.setLastModifiedTime(stamp, FileTime.fromMillis(0));
       channel.force(true);
     }

@@ -4,6 +4,7 @@ import static java.util.Objects.requireNonNull;
 
 import com.google.common.io.Closer;
 import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.core.copy.OverlayDevice;
 import io.mirrorctl.core.copy.SnapshotReader;
 import io.mirrorctl.core.env.Env;
@@ -21,7 +22,6 @@ import io.mirrorctl.node.daemon.NodeConfig;
 import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
-import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Map;
@@ -100,7 +100,8 @@ public final class SnapshotExports implements Closeable {
 
   private OverlayDevice createOverlay(SnapshotReader reader) throws IOException {
     try {
-      if (Files.createDirectories(overlayDirectory).toFile().getUsableSpace() < MIN_FREE_BYTES) {
+      if (PrivateFiles.createDirectories(overlayDirectory).toFile().getUsableSpace()
+          < MIN_FREE_BYTES) {
         throw new IOException("less than %s is free".formatted(ByteSize.format(MIN_FREE_BYTES)));
       }
       return new OverlayDevice(

@@ -7,6 +7,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.block.LockFile;
+import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.content.ExistingDataDetector;
@@ -149,7 +150,7 @@ public final class DiskServer implements Closeable {
       }
       Path parent = config.state().toAbsolutePath().getParent();
       if (parent != null) {
-        Files.createDirectories(parent);
+        PrivateFiles.createDirectories(parent);
       }
       lock =
           LockFile.tryAcquire(config.state())
@@ -164,6 +165,7 @@ public final class DiskServer implements Closeable {
               config.anonymousWriters(),
               env.ticker(),
               DRAIN_TIMEOUT);
+      FileDevice.makePrivate(disk); // A remote create or add cannot do this.
       if (exported instanceof SuperblockWatcher watcher) {
         watcher.report();
       }

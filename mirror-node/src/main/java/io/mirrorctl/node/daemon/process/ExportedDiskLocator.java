@@ -199,7 +199,7 @@ public record ExportedDiskLocator(
     StateFile file = file(configured);
     String text = VersionedJsonCodec.encode(identity);
     if (!Files.exists(file.path()) || !file.read().equals(Optional.of(text))) {
-      Files.createDirectories(file.path().getParent());
+      file.createDirectories();
       file.write(text);
     }
   }

@@ -1,0 +1,86 @@
+package io.mirrorctl.core.block;
+
+import com.google.common.collect.ImmutableSet;
+import com.google.errorprone.annotations.CanIgnoreReturnValue;
+import java.io.IOException;
+import java.net.UnixDomainSocketAddress;
+import java.nio.channels.FileChannel;
+import java.nio.channels.ServerSocketChannel;
+import java.nio.channels.SocketChannel;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.StandardOpenOption;
+import java.nio.file.attribute.FileAttribute;
+import java.nio.file.attribute.PosixFilePermission;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.util.HashSet;
+import java.util.Set;
+
+/**
+ * Creates files, directories and sockets that only their owner can access, whatever the umask is. A
+ * file or directory that already exists keeps its mode.
+ */
+public final class PrivateFiles {
+
+  private static final FileAttribute<Set<PosixFilePermission>> FILE =
+      PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rw-------"));
+  private static final FileAttribute<Set<PosixFilePermission>> DIRECTORY =
+      PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rwx------"));
+
+  private PrivateFiles() {}
+
+  /** Creates an empty file, which must not exist. */
+  @CanIgnoreReturnValue
+  public static Path createFile(Path file) throws IOException {
+    return Files.createFile(file, FILE);
+  }
+
+  /** Creates a directory and its missing parents. */
+  @CanIgnoreReturnValue
+  public static Path createDirectories(Path directory) throws IOException {
+    return Files.createDirectories(directory, DIRECTORY);
+  }
+
+  /** Opens a file for writing, and creates it if it is missing. */
+  public static FileChannel open(Path file, StandardOpenOption... more) throws IOException {
+    return FileChannel.open(file, writing(more), FILE);
+  }
+
+  /** Creates or overwrites a file with UTF-8 text. */
+  @CanIgnoreReturnValue
+  public static Path writeString(Path file, String text) throws IOException {
+    open(file).close();
+    return Files.writeString(file, text);
+  }
+
+  private static Set<StandardOpenOption> writing(StandardOpenOption... more) {
+    return ImmutableSet.<StandardOpenOption>builder()
+        .add(StandardOpenOption.CREATE, StandardOpenOption.WRITE)
+        .add(more)
+        .build();
+  }
+
+  /** Binds a blocking channel to a new Unix socket. */
+  public static void bind(ServerSocketChannel channel, Path path, int backlog) throws IOException {
+    channel.bind(UnixDomainSocketAddress.of(path), backlog);
+    Set<PosixFilePermission> initial = Files.getPosixFilePermissions(path);
+    Files.setPosixFilePermissions(path, FILE.value());
+    if (initial.contains(PosixFilePermission.GROUP_WRITE)
+        || initial.contains(PosixFilePermission.OTHERS_WRITE)) {
+      // Java cannot set the mode before it listens, so another user may have connected.
+      channel.configureBlocking(false);
+      for (SocketChannel early = channel.accept(); early != null; early = channel.accept()) {
+        early.close();
+      }
+      channel.configureBlocking(true);
+    }
+  }
+
+  /** Removes the access of the group and of other users from a file. */
+  static void restrict(Path file) throws IOException {
+    Set<PosixFilePermission> mode = new HashSet<>(Files.getPosixFilePermissions(file));
+    if (mode.retainAll(DIRECTORY.value())) {
+      Files.setPosixFilePermissions(file, mode);
+    }
+  }
+}
