@@ -2,6 +2,8 @@ package io.mirrorctl.cli.setup;
 
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.block.ShellQuoter;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -13,12 +15,15 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /**
- * Finds the properties of a host that endanger its pools. They cause only warnings, because release
- * 0.5 accepts such pools, and because a group may be trusted or a pool temporary.
+ * Finds the properties of a host that endanger its pools. A new pool is refused in an unsafe
+ * directory, and {@code upgrade} protects the pools that earlier releases have accepted in one.
  */
 public final class PoolRisks {
   private static final int WRITABLE_BY_GROUP = 0020;
   private static final int STICKY = 01000;
+
+  /** The first rule for a path wins, so this file sorts before the others. */
+  private static final String EXCLUSIONS = "/etc/tmpfiles.d/00-mirrorctl-pools.conf";
 
   /** The first release of each kernel series that has the fix for CVE-2026-64600. */
   private static final Map<String, Integer> FIXED_KERNELS = Map.of("6.1", 178, "6.12", 96);
@@ -31,8 +36,74 @@ public final class PoolRisks {
 
   /** Returns the warnings for the pools that {@code setup} has configured. */
   public static List<String> find(HostSystem host) throws IOException {
-    return find(
-        host, SetupState.load(host).map(state -> state.settings().pools()).orElse(HostPools.NONE));
+    return find(host, configured(host));
+  }
+
+  private static HostPools configured(HostSystem host) throws IOException {
+    return SetupState.load(host).map(state -> state.settings().pools()).orElse(HostPools.NONE);
+  }
+
+  /**
+   * Refuses an upgrade while a pool has a risk that {@link #excludeFromCleaning} cannot remove.
+   *
+   * @throws CommandException with the remedy
+   */
+  public static void checkUpgrade(HostSystem host) throws IOException {
+    for (HostPools.Entry pool : inDirectories(configured(host))) {
+      Path directory = Path.of(pool.directory());
+      Optional<String> risk = ofParents(directory);
+      if (risk.isEmpty()) {
+        risk =
+            TmpfilesRules.read(host)
+                .excluding(directory)
+                .findDeleting(directory, Path.of(pool.mountPoint()))
+                .map(rule -> describe(rule, directory));
+      }
+      if (risk.isPresent()) {
+        throw new CommandException(
+            ExitCode.PROTECTED,
+            "nothing was changed, because the pool %s is at risk: %s. Then repeat this command"
+                .formatted(pool.name(), risk.get()));
+      }
+    }
+  }
+
+  /**
+   * Keeps systemd-tmpfiles from deleting old files in pools, and returns the file if it changed.
+   */
+  public static Optional<String> excludeFromCleaning(HostSystem host, boolean dryRun)
+      throws IOException {
+    var added = new StringBuilder();
+    for (HostPools.Entry pool : inDirectories(configured(host))) {
+      Path directory = Path.of(pool.directory());
+      if (TmpfilesRules.read(host)
+          .findDeleting(directory, Path.of(pool.mountPoint()))
+          .isPresent()) {
+        added.append(TmpfilesRules.exclusionOf(directory));
+      }
+    }
+    if (added.isEmpty()) {
+      return Optional.empty();
+    }
+    if (!dryRun) {
+      String before = host.read(EXCLUSIONS).orElse("# Written by \"mirrorctl upgrade\".");
+      host.write(EXCLUSIONS, before.stripTrailing() + "\n" + added, "rw-r--r--");
+    }
+    return Optional.of(EXCLUSIONS);
+  }
+
+  /**
+   * Returns the available pools that have no disk of their own. In a dry run, they are unmarked.
+   */
+  private static List<HostPools.Entry> inDirectories(HostPools pools) throws IOException {
+    List<HostPools.Entry> found = new ArrayList<>();
+    for (HostPools.Entry pool : pools.entries()) {
+      Path directory = Path.of(pool.directory());
+      if (pool.disk().isEmpty() && PoolPreparer.holdsInTime(() -> Files.isDirectory(directory))) {
+        found.add(pool);
+      }
+    }
+    return found;
   }
 
   static List<String> find(HostSystem host, HostPools pools) throws IOException {
@@ -40,21 +111,26 @@ public final class PoolRisks {
     if (!pools.entries().isEmpty()) {
       ofKernel(host).ifPresent(warnings::add);
     }
-    for (HostPools.Entry pool : pools.entries()) {
-      Path directory = Path.of(pool.directory());
-      // In a dry run, a new pool has no marker yet.
-      if (pool.disk().isEmpty() && PoolPreparer.holdsInTime(() -> Files.isDirectory(directory))) {
-        ofDirectory(host, directory, Path.of(pool.mountPoint()))
-            .ifPresent(risk ->
-                warnings.add("the pool %s is at risk, because %s".formatted(pool.name(), risk)));
-      }
+    for (HostPools.Entry pool : inDirectories(pools)) {
+      ofDirectory(host, Path.of(pool.directory()), Path.of(pool.mountPoint()))
+          .ifPresent(risk ->
+              warnings.add("the pool %s is at risk, because %s".formatted(pool.name(), risk)));
     }
     return warnings;
   }
 
   /** Returns why a directory could lose its files, and what to do about it. */
-  private static Optional<String> ofDirectory(HostSystem host, Path directory, Path mountPoint)
+  static Optional<String> ofDirectory(HostSystem host, Path directory, Path mountPoint)
       throws IOException {
+    Optional<String> replaceable = ofParents(directory);
+    return replaceable.isPresent()
+        ? replaceable
+        : TmpfilesRules.read(host)
+            .findDeleting(directory, mountPoint)
+            .map(rule -> describe(rule, directory));
+  }
+
+  private static Optional<String> ofParents(Path directory) throws IOException {
     for (Path parent = directory.getParent(); parent != null; parent = parent.getParent()) {
       // An access control list that lets another user write also sets the group's bit.
       int mode = (int) Files.getAttribute(parent, "unix:mode");
@@ -64,11 +140,20 @@ public final class PoolRisks {
                 .formatted(parent, ShellQuoter.quote(parent.toString())));
       }
     }
-    return TmpfilesRules.read(host)
-        .findDeleting(directory, mountPoint)
-        .map(rule ->
-            "systemd-tmpfiles deletes files in %s, as %s specifies; keep lasting data in a pool in another directory, such as one in /srv"
-                .formatted(rule.path(), rule.file()));
+    return Optional.empty();
+  }
+
+  private static String describe(TmpfilesRules.Rule rule, Path directory) {
+    return "systemd-tmpfiles deletes files in %s, as %s specifies; use a directory in /srv for the pool, or %s"
+        .formatted(
+            rule.path(),
+            rule.file(),
+            rule.ignoresExclusions()
+                ? "create /etc/tmpfiles.d/%s without that rule".formatted(rule.file().getFileName())
+                : "add the line \"%s\" to %s"
+                    .formatted(
+                        TmpfilesRules.exclusionOf(directory).lines().findFirst().orElseThrow(),
+                        EXCLUSIONS));
   }
 
   /** Returns a warning if the running kernel predates a fix that snapshots depend on. */

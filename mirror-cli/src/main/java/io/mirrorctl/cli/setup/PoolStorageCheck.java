@@ -48,6 +48,10 @@ record PoolStorageCheck(HostSystem host) {
         "%s is on a read-only file system; mount it for writing",
         directory);
     checkLocal(directory, host.path("/sys/dev/block/" + mount.device));
+    PoolRisks.ofDirectory(host, directory, Path.of(mount.target))
+        .ifPresent(risk -> {
+          throw new IllegalArgumentException(directory + " cannot be a pool, because " + risk);
+        });
     return mount.target;
   }
 

@@ -47,6 +47,11 @@ record TmpfilesRules(List<Rule> rules) {
       return types.indexOf(type) >= 0;
     }
 
+    /** Returns whether the rule deletes at boot, regardless of age and exclusions. */
+    boolean ignoresExclusions() {
+      return isOneOf("DR");
+    }
+
     boolean matches(Path directory) {
       try {
         return isOneOf("eRxX")
@@ -98,6 +103,23 @@ record TmpfilesRules(List<Rule> rules) {
   }
 
   /**
+   * Returns the lines that exclude a directory from cleaning by age. The later ones cover a rule
+   * for the directory itself. A wildcard replaces characters that would need escaping.
+   */
+  static String exclusionOf(Path directory) {
+    return "x %1$s\nx %1$s/*\nx %1$s/.*\n"
+        .formatted(directory.toString().replaceAll("[^\\w/.-]+", "*"));
+  }
+
+  /** Returns the rules as they would be after the {@linkplain #exclusionOf exclusion}. */
+  TmpfilesRules excluding(Path directory) {
+    List<Rule> all = new ArrayList<>();
+    exclusionOf(directory).lines().forEach(line -> parse(directory, line).ifPresent(all::add));
+    all.addAll(rules);
+    return new TmpfilesRules(all);
+  }
+
+  /**
    * Returns a rule that deletes files in a directory, at boot or when they are old.
    *
    * @param mountPoint that of the directory's file system, which no rule for a parent enters
@@ -109,7 +131,7 @@ record TmpfilesRules(List<Rule> rules) {
         level = level.getParent()) {
       for (Rule rule : rules) {
         if (rule.matches(level)) {
-          if (rule.isOneOf("DR") || (ages && rule.hasAge() && rule.type() != 'x')) {
+          if (rule.ignoresExclusions() || (ages && rule.hasAge() && rule.type() != 'x')) {
             return Optional.of(rule);
           }
           // The first rule for a directory replaces the age of later ones, and of its parents.

@@ -101,14 +101,15 @@ class PoolSetupTest {
     return output.toString();
   }
 
-  private void setupWithoutChanges(int status, Object... arguments) throws IOException {
+  private String setupWithoutChanges(int status, Object... arguments) throws IOException {
     Map<Path, String> before = system.files();
     Optional<PoolMarker> marker = PoolMarker.read(pool);
     system.commands.clear();
-    setup(status, arguments);
+    String output = setup(status, arguments);
     assertThat(system.files()).isEqualTo(before);
     assertThat(system.commands).isEmpty();
     assertThat(PoolMarker.read(pool)).isEqualTo(marker);
+    return output;
   }
 
   private PoolMarker marker() throws IOException {
@@ -380,7 +381,7 @@ class PoolSetupTest {
 
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
-  void anEndangeredDirectoryIsAcceptedWithAWarning(boolean cleaned) throws IOException {
+  void anEndangeredDirectoryIsRefused(boolean cleaned) throws IOException {
     mountPoint = "/";
     setup(0, "--pool", pool);
     assertThat(PoolRisks.find(host)).isEmpty();
@@ -390,15 +391,39 @@ class PoolSetupTest {
       Files.setAttribute(directory, "unix:mode", 0770);
     }
     Path added = Files.createDirectory(directory.resolve("new"));
-    String preview = setup(0, "--pool", added, "--dry-run");
-    String output = setup(0, "--pool", added);
-    assertThat(PoolRisks.find(host)).hasSize(2);
-    assertThat(preview).contains(PoolRisks.find(host));
-    assertThat(output).contains(PoolRisks.find(host));
-    setupWithoutChanges(0, "--pool", pool);
-    system.active.clear();
-    setup(0, "--remove");
-    assertThat(setup(0, "--pool", pool)).contains(PoolRisks.find(host).getFirst());
+    assertThat(setupWithoutChanges(2, "--pool", added))
+        .contains(cleaned ? "tmpfiles" : "chmod go-w");
+    assertThat(setupWithoutChanges(0, "--pool", pool)).contains(PoolRisks.find(host).getFirst());
+
+    if (cleaned) {
+      PoolRisks.checkUpgrade(host);
+      assertThat(PoolRisks.excludeFromCleaning(host, true)).isPresent();
+      assertThat(PoolRisks.excludeFromCleaning(host, false)).isPresent();
+      assertThat(PoolRisks.excludeFromCleaning(host, false)).isEmpty();
+      assertThat(PoolRisks.find(host)).isEmpty();
+      host.write("/etc/tmpfiles.d/a.conf", "D " + directory.toRealPath());
+    }
+    assertThatThrownBy(() -> PoolRisks.checkUpgrade(host))
+        .hasMessageContaining(cleaned ? "a.conf without that rule" : "chmod go-w");
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"", "/my pool [1]"})
+  void systemdTmpfilesRespectsTheExclusion(String cleaned) throws IOException {
+    HostPrerequisites.requirePrograms("systemd-tmpfiles");
+    Path base = Files.createDirectory(directory.resolve("cleaned")).toRealPath();
+    Path own = Files.createDirectory(base.resolve("my pool [1]"));
+    List<Path> files = List.of(own.resolve("member"), own.resolve(".marker"));
+    Path rules = directory.resolve("rules.conf");
+    for (String exclusion : List.of("", TmpfilesRules.exclusionOf(own))) {
+      Files.createDirectories(own);
+      for (Path file : files) {
+        Files.writeString(file, "data");
+      }
+      Files.writeString(rules, exclusion + "d \"%s%s\" - - - 0\n".formatted(base, cleaned));
+      HostSystem.local().run("systemd-tmpfiles", "--clean", rules.toString());
+      assertThat(files).allMatch(file -> Files.exists(file) == !exclusion.isEmpty());
+    }
   }
 
   @Test
