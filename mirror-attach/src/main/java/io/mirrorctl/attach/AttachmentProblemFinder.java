@@ -17,6 +17,7 @@ import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.function.Supplier;
 
 /**
  * Finds problems with the arrays that are attached on this host. Each attachment runs in a separate
@@ -25,8 +26,17 @@ import java.util.Optional;
 public final class AttachmentProblemFinder {
   private AttachmentProblemFinder() {}
 
-  /** Makes a node report the problems and the file systems of this host's attachments. */
+  /** Works like {@link #reportThrough(NodeDaemon, Supplier)} without further problems. */
   public static void reportThrough(NodeDaemon node) {
+    reportThrough(node, List::of);
+  }
+
+  /**
+   * Makes a node report the problems and the file systems of this host's attachments.
+   *
+   * @param others returns further problems of the host, which the node cannot find itself
+   */
+  public static void reportThrough(NodeDaemon node, Supplier<List<Problem>> others) {
     Await.Task<List<String>> arrays =
         () -> node.execute(new NodeRequest.Status()).stream().map(ArraySummary::name).toList();
     node.watchAttachments(() -> {
@@ -37,6 +47,7 @@ public final class AttachmentProblemFinder {
           found.add(problem(left, node.name()));
         }
       }
+      found.addAll(others.get());
       return found;
     });
     node.watchFileSystems(() ->

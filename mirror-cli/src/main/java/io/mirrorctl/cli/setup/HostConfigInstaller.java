@@ -96,18 +96,9 @@ final class HostConfigInstaller {
     checkNoOtherNode();
     var desired = new HostConfigFileGenerator(settings, generatedTlsHosts());
     var edits = new OperatorEdits(host, generated, settings, lostAddresses);
-    Map<String, FileContents> writes = new LinkedHashMap<>();
     Set<String> restarts =
         new TreeSet<>(previous.map(SetupState::pendingRestarts).orElse(List.of()));
-    for (Map.Entry<String, String> file : desired.files().entrySet()) {
-      edits
-          .update(file.getKey(), file.getValue())
-          .ifPresent(next -> writes.put(file.getKey(), next));
-      if (writes.containsKey(file.getKey())
-          || !file.getValue().equals(generated.get(file.getKey()))) {
-        desired.unitOf(file.getKey()).ifPresent(restarts::add);
-      }
-    }
+    Map<String, FileContents> writes = findChanges(desired, edits, restarts);
     edits.notes().forEach(notes);
     Sets.difference(edits.edited(), writes.keySet())
         .forEach(file -> steps.accept(new Step("keep", file)));
@@ -167,6 +158,46 @@ final class HostConfigInstaller {
             .save(host);
       }
     }
+  }
+
+  /**
+   * Writes the files for settings with the same units and pools, and leaves the restarts to the
+   * caller.
+   *
+   * @return the new state, which lists those restarts
+   */
+  SetupState rewrite(HostSetupSettings settings, Consumer<String> notes) throws IOException {
+    var desired = new HostConfigFileGenerator(settings, generatedTlsHosts());
+    var edits = new OperatorEdits(host, generated, settings, List.of());
+    Set<String> restarts = new TreeSet<>(previous.orElseThrow().pendingRestarts());
+    Map<String, FileContents> writes = findChanges(desired, edits, restarts);
+    edits.notes().forEach(notes);
+    var state = new SetupState(settings, desired.files(), desired.units(), List.copyOf(restarts));
+    if (!dryRun) {
+      write(writes, state);
+    }
+    writes.keySet().forEach(file -> steps.accept(new Step("write", file)));
+    if (hasUnitFile(writes.keySet())) {
+      systemctl("daemon-reload");
+    }
+    return state;
+  }
+
+  /** Returns the files that must be written, and adds the units that read them to the restarts. */
+  private Map<String, FileContents> findChanges(
+      HostConfigFileGenerator desired, OperatorEdits edits, Set<String> restarts)
+      throws IOException {
+    Map<String, FileContents> writes = new LinkedHashMap<>();
+    for (Map.Entry<String, String> file : desired.files().entrySet()) {
+      edits
+          .update(file.getKey(), file.getValue())
+          .ifPresent(next -> writes.put(file.getKey(), next));
+      if (writes.containsKey(file.getKey())
+          || !file.getValue().equals(generated.get(file.getKey()))) {
+        desired.unitOf(file.getKey()).ifPresent(restarts::add);
+      }
+    }
+    return writes;
   }
 
   private void publishMovedHosts() throws IOException {

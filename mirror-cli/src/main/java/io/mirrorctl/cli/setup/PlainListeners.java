@@ -22,8 +22,13 @@ public final class PlainListeners {
    * @param allowed the values of its option {@code --allow}
    */
   public static boolean cover(HostSystem host, List<String> addresses, List<String> allowed) {
-    List<String> tcp = addresses.stream().filter(one -> !one.startsWith("unix:")).toList();
-    return tcp.size() == 1 && !allowed.isEmpty() && addresses(host).contains(tcp.getFirst());
+    List<String> tcp =
+        addresses.stream().filter(one -> !one.startsWith("unix:")).distinct().toList();
+    return tcp.size() == 1 && !allowed.isEmpty() && includes(host, tcp.getFirst());
+  }
+
+  static boolean includes(HostSystem host, String address) {
+    return addresses(host).contains(address);
   }
 
   private static List<String> addresses(HostSystem host) {

@@ -160,7 +160,7 @@ public final class SetupCommand extends Subcommand {
     return nodeOf(host);
   }
 
-  private static NodeClient nodeOf(HostSystem host) {
+  static NodeClient nodeOf(HostSystem host) {
     return new NodeClient(host.path("/run/mirrorctl/node.sock"));
   }
 

@@ -15,8 +15,8 @@ import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
- * The steps with which {@code setup --tls} turns TLS on in a running cluster. Each run takes one
- * host through its next pass:
+ * The steps that turn TLS on in a running cluster that an earlier release has created without it.
+ * Each run of {@code upgrade} or {@code setup --tls} takes one host through its next pass:
  *
  * <ol>
  *   <li>The host's servers accept clients with and without TLS, and its clients use TLS wherever a
@@ -58,25 +58,39 @@ final class TlsRollout {
       // A joining host serves nothing yet, and cannot reach the others until they list it.
       return settings;
     }
-    boolean interrupted =
-        cluster.tlsAddedLater()
-            && host.runsSystemd()
-            && !previous.orElseThrow().pendingRestarts().isEmpty();
+    boolean interrupted = isInterrupted(host, previous.orElseThrow());
     if (cluster.tls() && !interrupted) {
       return settings;
     }
     HostSetupSettings next = interrupted ? settings : settings.with(cluster.withNextTlsMode());
+    if (cluster.tlsMode() == NbdTls.Mode.ALLOW && !interrupted) {
+      checkSecondPass(settings);
+    }
     if (!settings.witness()) {
-      if (cluster.tlsMode() == NbdTls.Mode.ALLOW && !interrupted) {
-        restart.require("TLS cannot be required yet", () -> obstaclesToRequiringTls(settings));
-      }
       restart.check(previous.orElseThrow().settings(), false);
       inPass = true;
-    } else if (cluster.tlsMode() == NbdTls.Mode.ALLOW && !interrupted) {
-      restart.require("TLS cannot be required yet", () -> obstaclesForWitness(settings));
     }
     reloads = true;
     return next;
+  }
+
+  /** Returns whether a host has the files of a pass, but has not restarted all their services. */
+  static boolean isInterrupted(HostSystem host, SetupState state) {
+    return state.settings().cluster().filter(ClusterDefinition::tlsAddedLater).isPresent()
+        && host.runsSystemd()
+        && !state.pendingRestarts().isEmpty();
+  }
+
+  /**
+   * Checks that no server or client of the cluster needs plain connections.
+   *
+   * @throws CommandException if one does
+   */
+  void checkSecondPass(HostSetupSettings settings) throws IOException, InterruptedException {
+    restart.require(
+        "TLS cannot be required yet",
+        () ->
+            settings.witness() ? obstaclesForWitness(settings) : obstaclesToRequiringTls(settings));
   }
 
   /** A witness has no node that lists the cluster's servers, so it asks each host for its node. */
@@ -92,8 +106,9 @@ final class TlsRollout {
               Optional.empty());
       try {
         if (!other.name().equals(settings.name())) {
-          if (services.query(node, clientTls()).support() == Support.NONE) {
-            obstacles.add("on %s, run mirrorctl setup --tls".formatted(other.name()));
+          if (services.query(node, clientTls(host)).support() == Support.NONE) {
+            obstacles.add(
+                "on %s, install this release, and run mirrorctl upgrade".formatted(other.name()));
           }
           answered = true;
         }
@@ -155,41 +170,31 @@ final class TlsRollout {
     if (!askOthers || settings.witness() || !host.runsSystemd() || restart.isNodeStopped()) {
       return List.of(
           own,
-          host.runsSystemd() || !inPass
-              ? "Run mirrorctl setup --tls on one host at a time, until every host requires TLS."
-              : "Run mirrorctl ok-to-stop --wait, and restart the node and the disk servers. Then"
-                  + " continue with mirrorctl setup --tls on the next host.");
+          host.runsSystemd()
+              ? "Run mirrorctl upgrade on each host, until every host requires TLS."
+              : inPass
+                  ? "Run mirrorctl ok-to-stop --wait, and restart the node and the disk servers. Then"
+                      + " continue with mirrorctl setup --tls on the next host."
+                  : "Run mirrorctl setup --tls on one host at a time, until every host requires TLS.");
     }
     try {
       // A reloaded attachment takes a moment to reconnect.
       TlsSurvey survey = survey(settings);
-      for (int i = 0;
-          i < HostRestart.SETTLE_SECONDS && inPass && survey.waitsOnlyForClients();
-          i++) {
+      for (int i = 0; i < HostRestart.SETTLE_SECONDS && survey.waitsOnlyForClients(); i++) {
         services.pause();
         survey = survey(settings);
       }
-      return List.of(own, nextStep(survey));
+      return List.of(own, survey.nextStep());
     } catch (IOException e) {
       return List.of(own, "The other hosts cannot be checked: " + e.getMessage());
     }
   }
 
-  private static String nextStep(TlsSurvey survey) {
-    if (!survey.obstacles().isEmpty()) {
-      return "Next: %s.".formatted(String.join(". Also, ", survey.obstacles()));
-    }
-    return survey.acceptingBoth().isEmpty()
-        ? "All nodes and disk servers of the cluster require TLS."
-        : "Next: all connections use TLS. To require it, repeat this command on %s, one host at a time."
-            .formatted(String.join(", ", survey.acceptingBoth()));
-  }
-
   private TlsSurvey survey(HostSetupSettings settings) throws IOException, InterruptedException {
-    return TlsSurvey.take(settings, clientTls(), services);
+    return TlsSurvey.take(settings, clientTls(host), services);
   }
 
-  private NbdClientTls clientTls() {
+  static NbdClientTls clientTls(HostSystem host) {
     Path identity = host.path(HostConfigFileGenerator.IDENTITY);
     return NbdClientTls.trusting(host.path(HostConfigFileGenerator.CA))
         .presenting(identity, identity);

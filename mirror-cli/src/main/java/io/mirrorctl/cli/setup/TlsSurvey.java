@@ -69,7 +69,7 @@ final class TlsSurvey {
     if (!withoutTls.isEmpty()) {
       obstacles.add(
           ("a node or disk server does not offer TLS on %s; install this release there, and run"
-                  + " mirrorctl setup --tls on one host at a time")
+                  + " mirrorctl upgrade")
               .formatted(String.join(", ", withoutTls)));
     }
     obstacles.addAll(faults);
@@ -90,8 +90,14 @@ final class TlsSurvey {
     return withoutTls.isEmpty() && faults.isEmpty() && !plainClients.isEmpty();
   }
 
-  /** Returns the hosts that offer TLS, but do not require it yet. */
-  Set<String> acceptingBoth() {
-    return acceptingBoth;
+  /** Returns what the operator has to do next. */
+  String nextStep() {
+    if (!obstacles().isEmpty()) {
+      return "Next: %s.".formatted(String.join(". Also, ", obstacles()));
+    }
+    return acceptingBoth.isEmpty()
+        ? "All nodes and disk servers of the cluster require TLS."
+        : "Next: all connections use TLS. To require it, run mirrorctl upgrade again on %s."
+            .formatted(String.join(", ", acceptingBoth));
   }
 }

@@ -28,6 +28,17 @@ record AttachmentUpgrade(HostProcesses processes, Optional<Duration> timeout) {
         .toList();
   }
 
+  /** Returns all supervisors that can be reloaded. */
+  List<Supervisor> withWorker() throws IOException {
+    List<HostService> running = processes.scan();
+    return processes.supervisors().stream()
+        .filter(supervisor ->
+            running.stream()
+                .anyMatch(one ->
+                    one.kind() == ServiceKind.ATTACH_WORKER && one.parentPid() == supervisor.pid()))
+        .toList();
+  }
+
   /** Returns the supervisors that are outdated themselves. */
   List<Supervisor> outdated() throws IOException {
     List<HostService> running = processes.scan();

@@ -6,6 +6,7 @@ import io.mirrorctl.attach.SystemdDescriptorStore;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.versions.HostService;
@@ -31,6 +32,18 @@ interface HostProcesses {
 
   /** Sends a request to a node, and waits a limited time for the response. */
   <A> A ask(NodeClient node, NodeRequest<A> request) throws IOException, InterruptedException;
+
+  /** Returns whether a node runs a release that lacks verified reads and the closed defaults. */
+  default boolean runsRelease06OrEarlier(NodeClient node) throws IOException, InterruptedException {
+    try {
+      return !ask(node, new NodeRequest.VerifiesReads());
+    } catch (CommandException e) {
+      if (e.code() != ExitCode.USAGE) {
+        throw e;
+      }
+      return true;
+    }
+  }
 
   /** Returns the time of a monotonic clock. */
   long millis();

@@ -7,6 +7,7 @@ import io.mirrorctl.attach.AttachmentReloader.Supervisor;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.setup.PoolRisks;
 import io.mirrorctl.cli.setup.SetupFileRefresher;
+import io.mirrorctl.cli.setup.TlsUpgrade;
 import io.mirrorctl.cli.turn.UpgradeTurn;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -24,6 +25,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.function.Consumer;
+import java.util.function.Predicate;
 
 /**
  * The steps that switch the services of this host to the installed version.
@@ -60,8 +62,10 @@ final class HostUpgrade {
    *
    * @param supervisors the outdated supervisors of attachments
    * @param unmanaged the outdated services that no unit of mirrorctl runs, in the order of restarts
+   * @param tlsAdvice the next steps for a cluster that does not require TLS on all hosts
    */
-  record Remainder(List<Supervisor> supervisors, List<HostService> unmanaged) {
+  record Remainder(
+      List<Supervisor> supervisors, List<HostService> unmanaged, List<String> tlsAdvice) {
     boolean hasServer() {
       return unmanaged.stream().anyMatch(service -> SERVERS.containsKey(service.kind()));
     }
@@ -78,7 +82,9 @@ final class HostUpgrade {
   private final Consumer<Step> steps;
   private final Consumer<String> notes;
   private final InstallationCheck installation;
+  private final List<NodeUnit> nodeUnits;
   private final ServerCheck settings;
+  private final TlsUpgrade tls;
   private final ReadErrorCheck damage;
   private final UnitRestarter restarter;
   private final AttachmentUpgrade attachments;
@@ -95,6 +101,8 @@ final class HostUpgrade {
   HostUpgrade(
       HostSystem host,
       HostProcesses processes,
+      List<NodeUnit> nodeUnits,
+      TlsUpgrade tls,
       Path home,
       Optional<Duration> timeout,
       boolean dryRun,
@@ -107,18 +115,22 @@ final class HostUpgrade {
     this.steps = steps;
     this.notes = notes;
     this.installation = new InstallationCheck(host, home);
-    this.settings = new ServerCheck(host, notes);
+    this.nodeUnits = nodeUnits;
+    this.settings = new ServerCheck(host, nodeUnits, notes);
+    this.tls = tls;
     this.damage = new ReadErrorCheck(processes, acceptsReadErrors, notes);
     this.restarter = new UnitRestarter(host, processes, timeout);
     this.attachments = new AttachmentUpgrade(processes, timeout);
   }
 
   /** Performs the steps that are still needed. */
-  Remainder run(UpgradeTurn turn, List<NodeClient> nodes) throws IOException, InterruptedException {
+  Remainder run(UpgradeTurn turn) throws IOException, InterruptedException {
+    List<NodeClient> nodes = NodeUnit.clients(nodeUnits);
     loadInstallation();
     Optional<SystemdUnit> unfinished = restarter.unfinished();
+    Optional<Set<String>> pass = tls.plan();
     check(unfinished);
-    noteAttachedSnapshots();
+    PoolRisks.checkUpgrade(host);
     if (unfinished.isPresent()) {
       resume(unfinished.get());
     } else if (!dryRun) {
@@ -127,6 +139,10 @@ final class HostUpgrade {
     if (kinds(outdatedServers()).contains(UpgradeTurn.Service.NODE)) {
       damage.check(nodes);
     }
+    PoolRisks.excludeFromCleaning(host, dryRun).ifPresent(this::reportWrite);
+    Optional<CommandException> postponed =
+        pass.isPresent() ? beginPass(turn, pass.get()) : Optional.empty();
+    noteAttachedSnapshots();
     if (dryRun) {
       previewServers(turn, unfinished);
     } else {
@@ -134,6 +150,7 @@ final class HostUpgrade {
     }
     // A worker that fails to reload harms no other host, so it must not keep the turn reserved.
     Optional<CommandException> failure = reloadAttachments();
+    tls.finish();
     if (!dryRun) {
       turn.finish();
     }
@@ -142,9 +159,43 @@ final class HostUpgrade {
     if (failure.isPresent()) {
       throw failure.get();
     }
+    if (postponed.isPresent()) {
+      throw postponed.get();
+    }
     return new Remainder(
         attachments.outdated(),
-        outdated().stream().filter(one -> one.unit().isEmpty()).map(Outdated::service).toList());
+        outdated(_ -> false).stream()
+            .filter(one -> one.unit().isEmpty())
+            .map(Outdated::service)
+            .toList(),
+        tls.advice());
+  }
+
+  /**
+   * Begins the host's next pass towards TLS. It checks the other hosts during the turn, because
+   * none of them restarts then.
+   *
+   * @return why the pass must wait, unless the host has services to upgrade anyway
+   */
+  private Optional<CommandException> beginPass(UpgradeTurn turn, Set<String> units)
+      throws IOException, InterruptedException {
+    List<Server> servers = outdatedServers(units::contains);
+    if (!servers.isEmpty() && !dryRun) {
+      turn.awaitPermission(kinds(servers));
+    }
+    boolean hasOutdatedProcess =
+        !outdatedServers().isEmpty() || !attachments.reloadable().isEmpty();
+    try {
+      tls.begin(this::reportWrite);
+      return Optional.empty();
+    } catch (CommandException refusal) {
+      // The advice at the end repeats the reason.
+      return Optional.of(refusal).filter(_ -> !hasOutdatedProcess);
+    }
+  }
+
+  private void reportWrite(String file) {
+    steps.accept(new Step("write", file));
   }
 
   /** Checks the installation, and makes systemd read its units. */
@@ -167,13 +218,22 @@ final class HostUpgrade {
     }
   }
 
-  private void check(Optional<SystemdUnit> unfinished) throws IOException {
+  private void check(Optional<SystemdUnit> unfinished) throws IOException, InterruptedException {
     List<SystemdUnit> servers = outdatedServers().stream().map(Server::unit).toList();
     for (SystemdUnit unit : servers) {
       settings.check(unit);
     }
-    if (unfinished.isPresent() && isServerUnit(unfinished.get())) {
+    if (unfinished.isPresent() && ServiceUnits.isServer(host, unfinished.get())) {
       settings.check(unfinished.get());
+    }
+    if (!servers.isEmpty()) {
+      // A server that is down now would be refused at the next boot.
+      for (SystemdUnit unit : ServiceUnits.all(host)) {
+        if (unit.isInactive() && ServiceUnits.isInUse(unit) && ServiceUnits.isServer(host, unit)) {
+          settings.checkAuthentication(unit);
+        }
+      }
+      new AccessCheck(processes, notes).check(nodeUnits);
     }
     if (!servers.isEmpty() || !attachments.reloadable().isEmpty()) {
       // A reload does not read these files, so a fault would appear only at the next boot.
@@ -199,11 +259,6 @@ final class HostUpgrade {
     }
   }
 
-  private boolean isServerUnit(SystemdUnit unit) {
-    return ServiceUnits.command(host, unit).orElse(List.of()).stream()
-        .anyMatch(Set.of("node", "serve-disk", "zookeeper")::contains);
-  }
-
   /** Starting a service that is down needs no permission, and the turn cannot end without it. */
   private void resume(SystemdUnit unit) throws IOException, InterruptedException {
     steps.accept(new Step("start", unit.name()));
@@ -215,6 +270,7 @@ final class HostUpgrade {
     } else {
       restarter.restart(unit);
     }
+    tls.restarted(unit.name());
     startShutdownService();
   }
 
@@ -267,6 +323,7 @@ final class HostUpgrade {
       return;
     }
     restarter.restart(unit);
+    tls.restarted(unit.name());
     if (isOutdated(unit)) {
       throw new CommandException(
           ExitCode.FAILED,
@@ -279,7 +336,9 @@ final class HostUpgrade {
   /** Reloads all attachments that can be reloaded, and returns the first failure. */
   private Optional<CommandException> reloadAttachments() throws IOException, InterruptedException {
     List<CommandException> failures = new ArrayList<>();
-    for (Supervisor supervisor : attachments.reloadable()) {
+    // After a pass, no connection may outlast the old TLS policy.
+    for (Supervisor supervisor :
+        tls.isInPass() ? attachments.withWorker() : attachments.reloadable()) {
       supervisor.arrays().forEach(array -> steps.accept(new Step("reload", "attachment " + array)));
       try {
         if (!dryRun) {
@@ -295,8 +354,7 @@ final class HostUpgrade {
 
   private void refreshSetupFiles() {
     try {
-      SetupFileRefresher.refresh(host, dryRun)
-          .forEach(file -> steps.accept(new Step("write", file)));
+      SetupFileRefresher.refresh(host, dryRun).forEach(this::reportWrite);
       PoolRisks.find(host).forEach(notes);
     } catch (IOException e) {
       notes.accept("the files of setup were not updated: " + e.getMessage());
@@ -304,7 +362,7 @@ final class HostUpgrade {
   }
 
   private void restartAuxiliaries() throws IOException, InterruptedException {
-    for (Outdated one : outdated()) {
+    for (Outdated one : outdated(_ -> false)) {
       if (AUXILIARIES.contains(one.service().kind()) && one.unit().isPresent()) {
         restart(one.unit().get());
       }
@@ -331,14 +389,18 @@ final class HostUpgrade {
   }
 
   private boolean isOutdated(SystemdUnit unit) throws IOException {
-    return outdated().stream()
+    return outdated(tls::needsRestart).stream()
         .flatMap(one -> one.unit().stream())
         .anyMatch(current -> current.name().equals(unit.name()));
   }
 
   private List<Server> outdatedServers() throws IOException {
+    return outdatedServers(tls::needsRestart);
+  }
+
+  private List<Server> outdatedServers(Predicate<String> hasNewSettings) throws IOException {
     List<Server> servers = new ArrayList<>();
-    for (Outdated one : outdated()) {
+    for (Outdated one : outdated(hasNewSettings)) {
       UpgradeTurn.Service kind = SERVERS.get(one.service().kind());
       if (kind != null) {
         one.unit().ifPresent(unit -> servers.add(new Server(kind, unit)));
@@ -348,11 +410,13 @@ final class HostUpgrade {
   }
 
   /** Returns the outdated services in the order of their restarts, except those that stop. */
-  private List<Outdated> outdated() throws IOException {
+  private List<Outdated> outdated(Predicate<String> hasNewSettings) throws IOException {
     List<HostService> services = processes.scan();
     List<SystemdUnit> units = ServiceUnits.all(host);
     return services.stream()
-        .filter(service -> !service.runsInstalled() && ORDER.contains(service.kind()))
+        .filter(service -> ORDER.contains(service.kind()))
+        .filter(service ->
+            !service.runsInstalled() || service.unit().filter(hasNewSettings).isPresent())
         .sorted(
             comparingInt((HostService service) -> ORDER.indexOf(service.kind()))
                 .thenComparing(service -> service.unit().orElse("")))

@@ -22,6 +22,7 @@ record InstallationCheck(HostSystem host, Path home) {
   private static final String LAUNCHER = "/usr/bin/mirrorctl";
   private static final String UNITS = "/etc/systemd/system";
   private static final String GENERATORS = "/etc/systemd/system-generators";
+  private static final String UDEV_RULES = "/etc/udev/rules.d";
 
   /** Checks that this program is the installed one, which the unit would run after a restart. */
   void checkLauncher(SystemdUnit unit) throws IOException {
@@ -48,6 +49,7 @@ record InstallationCheck(HostSystem host, Path home) {
     }
     checkCopies(home.resolve("systemd"), UNITS);
     checkCopies(home.resolve("systemd-generators"), GENERATORS);
+    checkCopies(home.resolve("udev"), UDEV_RULES);
   }
 
   private void checkCopies(Path originals, String directory) throws IOException {
@@ -60,9 +62,10 @@ record InstallationCheck(HostSystem host, Path home) {
           throw new CommandException(
               ExitCode.USAGE,
               ("%1$s is missing or differs from the file of this version, so nothing was restarted;"
-                      + " move your own changes to a drop-in, run cp %2$s/systemd/* %3$s/ and"
-                      + " install -D -t %4$s %2$s/systemd-generators/*, and repeat this command")
-                  .formatted(name, quote(home), UNITS, GENERATORS));
+                      + " move your own changes to a drop-in, run cp %2$s/systemd/* %3$s/,"
+                      + " install -D -t %4$s %2$s/systemd-generators/* and"
+                      + " install -D -m 644 -t %5$s %2$s/udev/*, and repeat this command")
+                  .formatted(name, quote(home), UNITS, GENERATORS, UDEV_RULES));
         }
       }
     }

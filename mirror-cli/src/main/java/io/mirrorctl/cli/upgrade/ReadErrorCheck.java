@@ -27,7 +27,7 @@ record ReadErrorCheck(HostProcesses processes, boolean acceptsReadErrors, Consum
     List<String> damaged = new ArrayList<>();
     for (NodeClient node : nodes) {
       try {
-        if (!verifiesReads(node)) {
+        if (processes.runsRelease06OrEarlier(node)) {
           damaged.addAll(findDamage(node));
         }
       } catch (IOException e) {
@@ -37,17 +37,6 @@ record ReadErrorCheck(HostProcesses processes, boolean acceptsReadErrors, Consum
     }
     if (!damaged.isEmpty()) {
       throw new CommandException(ExitCode.PROTECTED, explain(damaged));
-    }
-  }
-
-  private boolean verifiesReads(NodeClient node) throws IOException, InterruptedException {
-    try {
-      return processes.ask(node, new NodeRequest.VerifiesReads());
-    } catch (CommandException e) {
-      if (e.code() != ExitCode.USAGE) {
-        throw e;
-      }
-      return false;
     }
   }
 

@@ -1,9 +1,12 @@
 package io.mirrorctl.cli.upgrade;
 
+import com.google.common.base.Splitter;
 import io.mirrorctl.cli.host.EnvironmentFileChecker;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.Insecure;
+import io.mirrorctl.node.daemon.process.JavaCommandLine;
 import io.mirrorctl.node.host.SystemdUnit;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -12,15 +15,21 @@ import java.util.Collections;
 import java.util.List;
 import java.util.Optional;
 import java.util.function.Consumer;
+import java.util.function.UnaryOperator;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import java.util.stream.Stream;
 
 /**
  * Checks that the installed version accepts the settings of a service. It runs the command of the
  * service with {@code --check} in a transient unit, so that systemd itself reads the environment
  * files and expands their variables.
  */
-record ServerCheck(HostSystem host, Consumer<String> notes) {
+record ServerCheck(HostSystem host, List<NodeUnit> nodes, Consumer<String> notes) {
   /** A file replaces {@code systemd-run --pipe}, which needs D-Bus. */
   private static final String OUTPUT = "/run/mirrorctl-upgrade.check";
+
+  private static final Pattern LISTEN = Pattern.compile("(.+) \\(Stream\\)");
 
   /**
    * Checks a node, a disk server or a ZooKeeper server.
@@ -29,26 +38,56 @@ record ServerCheck(HostSystem host, Consumer<String> notes) {
    */
   void check(SystemdUnit unit) throws IOException {
     checkEnvironmentFiles(unit);
+    Optional<String> fault = findFault(unit, command -> command);
+    if (fault.isPresent()) {
+      throw rejection(unit, fault.get());
+    }
+  }
+
+  /**
+   * Checks that this program, which need not be the installed one, would not refuse a server for
+   * its lack of authentication. Other faults are only reported, because they are not new.
+   *
+   * @throws CommandException if the service needs credentials or the opt-out
+   */
+  void checkAuthentication(SystemdUnit unit) throws IOException {
+    Optional<String> fault =
+        findFault(
+            unit,
+            command ->
+                JavaCommandLine.command(
+                    List.of("-XX:TieredStopAtLevel=1", JavaCommandLine.SERIAL_GC),
+                    command.subList(1, command.size())));
+    if (fault.flatMap(ServerCheck::missingOptOut).isPresent()) {
+      throw rejection(unit, fault.orElseThrow());
+    }
+    fault.ifPresent(
+        reason -> notes.accept("%s would not start: %s".formatted(unit.name(), reason)));
+  }
+
+  private Optional<String> findFault(SystemdUnit unit, UnaryOperator<List<String>> program)
+      throws IOException {
     Optional<List<String>> command = ServiceUnits.command(host, unit);
     if (command.isEmpty()) {
       notes.accept(
           "the settings of %s cannot be checked, because a script starts the program"
               .formatted(unit.name()));
-      return;
+      return Optional.empty();
     }
+    List<String> words = checkCommand(unit, program.apply(command.get()));
     Files.deleteIfExists(host.path(OUTPUT));
     try {
-      var _ = host.programs().run(checkCommand(unit, command.get()));
+      var _ = host.programs().run(words);
+      return Optional.empty();
     } catch (IOException e) {
-      String reason =
+      return Optional.of(
           host.read(OUTPUT)
               .orElse("")
               .lines()
               .filter(line -> line.startsWith("mirrorctl: ") && !line.contains(": note: "))
               .map(line -> line.substring("mirrorctl: ".length()))
               .findFirst()
-              .orElse(String.valueOf(e.getMessage()));
-      throw rejection(unit, reason);
+              .orElse(String.valueOf(e.getMessage())));
     } finally {
       Files.deleteIfExists(host.path(OUTPUT));
     }
@@ -68,7 +107,7 @@ record ServerCheck(HostSystem host, Consumer<String> notes) {
     }
   }
 
-  private static List<String> checkCommand(SystemdUnit unit, List<String> command) {
+  private List<String> checkCommand(SystemdUnit unit, List<String> command) {
     List<String> words = new ArrayList<>();
     Collections.addAll(
         words,
@@ -90,13 +129,69 @@ record ServerCheck(HostSystem host, Consumer<String> notes) {
     words.add("--");
     words.addAll(command);
     words.add("--check");
-    if (command.contains("serve-disk") && !unit.get("TriggeredBy").isEmpty()) {
-      words.add("--nbd=localhost:0"); // This address stands for the socket that systemd passes.
+    if (!command.contains("zookeeper")
+        && nodes.stream()
+            .noneMatch(node ->
+                node.unit().name().equals(unit.name()) && !node.option("--nbd").isEmpty())) {
+      socketAddress(unit).ifPresent(address -> words.add("--nbd=" + address));
     }
     return words;
   }
 
+  /** Returns the address of the socket that systemd would pass to a service. */
+  private Optional<String> socketAddress(SystemdUnit unit) {
+    for (String trigger : unit.units("TriggeredBy")) {
+      try {
+        Matcher listen = LISTEN.matcher(host.systemd().property(trigger, "Listen"));
+        if (listen.find()) {
+          return Optional.of((listen.group(1).startsWith("/") ? "unix:" : "") + listen.group(1));
+        }
+      } catch (IOException _) {
+        // The check then reports that the address is missing.
+      }
+    }
+    return Optional.empty();
+  }
+
+  /** The check runs in another process, whose refusals name the option that overrides them. */
+  private static Optional<Insecure> missingOptOut(String reason) {
+    return Stream.of(Insecure.values())
+        .filter(protocol -> reason.contains("--insecure " + protocol))
+        .findFirst();
+  }
+
+  /** Returns how to turn authentication off in a way that the running release ignores. */
+  static String optOutAdvice(SystemdUnit unit, Insecure protocol) {
+    String others =
+        Splitter.on(' ')
+            .splitToStream(unit.get("Environment"))
+            .filter(word -> word.matches("MIRRORCTL_INSECURE=.+"))
+            .map(word -> word + ",")
+            .findFirst()
+            .orElse("MIRRORCTL_INSECURE=");
+    return "Release 0.6 rejects --insecure, so to opt out while it is installed or running, "
+        + variableAdvice(unit, others + protocol);
+  }
+
+  static String variableAdvice(SystemdUnit unit, String assignment) {
+    return "run systemctl edit %s, and enter the lines [Service] and Environment=%s"
+        .formatted(unit.name(), assignment);
+  }
+
   private static CommandException rejection(SystemdUnit unit, String reason) {
+    Optional<Insecure> protocol = missingOptOut(reason);
+    if (protocol.isPresent()) {
+      return new CommandException(
+          ExitCode.USAGE,
+          "%s would not start with the new version, and was left as it is: %s. %s%s. Then repeat this command"
+              .formatted(
+                  unit.name(),
+                  reason,
+                  protocol.get() == Insecure.NBD
+                      ? "With release 0.6, --tls-ca also needs --tls-client-certs. "
+                      : "",
+                  optOutAdvice(unit, protocol.get())));
+    }
     return new CommandException(
         ExitCode.USAGE,
         ("%s would not start with the installed version: %s. The service was left as it is; correct"

@@ -8,6 +8,7 @@ import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.util.List;
 import java.util.Optional;
+import java.util.Set;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
@@ -36,6 +37,17 @@ final class ServiceUnits {
     return host.runsSystemd()
         ? host.systemd().showMatching("mirrorctl*.service", PROPERTIES)
         : List.of();
+  }
+
+  /** Returns whether a unit runs, or would start at the next boot. */
+  static boolean isInUse(SystemdUnit unit) {
+    return !unit.isInactive() || unit.get("UnitFileState").startsWith("enabled");
+  }
+
+  /** Returns whether a unit runs a node, a disk server or a ZooKeeper server. */
+  static boolean isServer(HostSystem host, SystemdUnit unit) {
+    return command(host, unit).orElse(List.of()).stream()
+        .anyMatch(Set.of("node", "serve-disk", "zookeeper")::contains);
   }
 
   /** Returns a unit, which need not exist. */

@@ -5,6 +5,7 @@ import io.mirrorctl.cli.command.base.Subcommand;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.setup.TlsUpgrade;
 import io.mirrorctl.cli.turn.HostUpgradeTurn;
 import io.mirrorctl.cli.turn.UpgradeTurn;
 import io.mirrorctl.core.block.LockFile;
@@ -15,6 +16,7 @@ import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.control.CommandWork;
 import io.mirrorctl.node.daemon.control.NodeClient;
+import io.mirrorctl.node.host.SystemdUnit;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -38,9 +40,12 @@ import picocli.CommandLine.Option;
           + " host, I/O pauses during the restart.",
       "Also run it after an update of Java or of a system library, to restart the services that"
           + " still use the replaced files.",
+      "A cluster that was set up without TLS needs the command twice on each host. The first run"
+          + " makes the host offer TLS. Once all hosts do, the second run makes it require TLS.",
       "If the command is interrupted, run it again. It exits with status 2 if the installed"
           + " version rejects a setting, and with status 4 if the cluster cannot do without this"
-          + " host, or if the restart would make reads of damaged sectors fail."
+          + " host, if the restart would make reads of damaged sectors fail, if a pool's directory"
+          + " is unsafe, or if TLS cannot be required yet."
     },
     footer = {"", "Example: mirrorctl upgrade --dry-run", "         mirrorctl upgrade"})
 public final class UpgradeCommand extends Subcommand {
@@ -53,6 +58,11 @@ public final class UpgradeCommand extends Subcommand {
         UpgradeTurn.Options options,
         Consumer<String> notes)
         throws IOException;
+  }
+
+  /** Creates the pass of a host towards TLS. */
+  interface PassOpener {
+    TlsUpgrade open(HostSystem host, boolean dryRun, Consumer<String> notes);
   }
 
   @Option(
@@ -83,11 +93,19 @@ public final class UpgradeCommand extends Subcommand {
           "Only end the turn of a host whose upgrade was interrupted, so that others can continue.")
   private Optional<String> release;
 
+  @Option(
+      names = "--check",
+      description =
+          "Only check that this program, which need not be installed, would not refuse a server,"
+              + " an initiator or an array for its lack of authentication or fencing.")
+  private boolean check;
+
   @Mixin private DryRunOption dryRun;
 
   private final HostSystem host;
   private final HostProcesses processes;
   private final TurnOpener turns;
+  private final PassOpener passes;
   private final Path home;
 
   UpgradeCommand() {
@@ -95,13 +113,16 @@ public final class UpgradeCommand extends Subcommand {
         HostSystem.local(),
         new HostProcesses.Live(Env.system(), Await.DEFAULT_TIMEOUT),
         HostUpgradeTurn::open,
+        TlsUpgrade::new,
         Path.of(System.getProperty("java.class.path")).toAbsolutePath().resolveSibling(""));
   }
 
-  UpgradeCommand(HostSystem host, HostProcesses processes, TurnOpener turns, Path home) {
+  UpgradeCommand(
+      HostSystem host, HostProcesses processes, TurnOpener turns, PassOpener passes, Path home) {
     this.host = host;
     this.processes = processes;
     this.turns = turns;
+    this.passes = passes;
     this.home = home;
   }
 
@@ -113,12 +134,22 @@ public final class UpgradeCommand extends Subcommand {
     if (release.isPresent() && (dryRun.isGiven() || allowOutage)) {
       throw usage("--release cannot be combined with --dry-run or --allow-outage");
     }
+    if (check && release.isPresent()) {
+      throw usage("--check cannot be combined with --release");
+    }
     if (!Files.isWritable(host.path("/run"))) {
       throw new CommandException(
           ExitCode.FAILED, "only root can upgrade the services; run this as root");
     }
     Consumer<String> notes = note -> console.note("%s", note);
-    List<NodeClient> nodes = NodeSockets.find(host, root());
+    List<NodeUnit> nodeUnits = NodeUnit.find(host, root());
+    if (check) {
+      checkAccess(nodeUnits, notes);
+      String result = "This version would refuse no service for lack of authentication or fencing.";
+      console.print(CommandOutputReport.builder().data("done", result).line(result).build());
+      return ExitCode.DONE;
+    }
+    List<NodeClient> nodes = NodeUnit.clients(nodeUnits);
     try (UpgradeTurn turn =
         turns.open(host, root(), nodes, new UpgradeTurn.Options(limit, allowOutage), notes)) {
       if (release.isPresent()) {
@@ -142,16 +173,36 @@ public final class UpgradeCommand extends Subcommand {
             new HostUpgrade(
                     host,
                     processes,
+                    nodeUnits,
+                    passes.open(host, dryRun.isGiven(), notes),
                     home,
                     limit,
                     dryRun.isGiven(),
                     acceptReadErrors,
                     reporter,
                     notes)
-                .run(turn, nodes);
+                .run(turn);
         console.print(report(steps, left));
         return left.hasServer() ? ExitCode.FAILED : ExitCode.DONE;
       }
+    }
+  }
+
+  private void checkAccess(List<NodeUnit> nodes, Consumer<String> notes)
+      throws IOException, InterruptedException {
+    if (!host.runsSystemd()) {
+      throw new CommandException(
+          ExitCode.FAILED,
+          "systemd is not running, so the services are unknown; run the command of each server with this program and --check");
+    }
+    try (var _ = lockOutSetup()) {
+      var servers = new ServerCheck(host, nodes, notes);
+      for (SystemdUnit unit : ServiceUnits.all(host)) {
+        if (ServiceUnits.isInUse(unit) && ServiceUnits.isServer(host, unit)) {
+          servers.checkAuthentication(unit);
+        }
+      }
+      new AccessCheck(processes, notes).check(nodes);
     }
   }
 
@@ -216,6 +267,7 @@ public final class UpgradeCommand extends Subcommand {
       report.line(
           "The supervisor of the attach service keeps its old version and libraries. Do not kill it: systemd does not hold all descriptors of its devices, so they could fail. To switch it, detach all arrays that this host holds or stands by for, and then attach them again, or reboot the host.");
     }
+    left.tlsAdvice().forEach(report::line);
     return report.build();
   }
 }

@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.cli.command.Cli;
 import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.cli.host.FakeSystemd;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.ClientTlsPolicy;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdTls.Mode;
@@ -14,6 +15,7 @@ import io.mirrorctl.nbd.client.PlainClientQuery.Support;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.HostShutdownReadiness;
 import io.mirrorctl.node.daemon.HostShutdownReadiness.Reason;
+import io.mirrorctl.node.daemon.Severity;
 import java.io.IOException;
 import java.io.PrintWriter;
 import java.io.StringWriter;
@@ -34,8 +36,8 @@ import org.junit.jupiter.api.io.TempDir;
 
 /**
  * Turns TLS on with {@code setup} on simulated hosts, whose servers answer according to the files
- * that it has written. The scenario {@code add-tls} of {@code packaging/try-cluster} uses real
- * ones.
+ * that it has written. The scenario {@code upgrade-cluster} of {@code packaging/try-cluster} uses
+ * real ones.
  */
 @Tag("slow")
 class TlsRolloutTest {
@@ -270,6 +272,26 @@ class TlsRolloutTest {
     assertThat(h2.system.host.path(NODE)).content().contains("\"nbd://192.0.2.2:10810/sdb\"");
     h2.checkNodeAcceptsItsFile();
     h2.unchanged(0, "--tls");
+  }
+
+  @Test
+  void theProblemOfAnOpenNodeNamesTheNextStep() throws Exception {
+    assertThat(adviceOf(h1)).contains("does not offer TLS on h1, h2, h3");
+    firstPass();
+    h2.plainClients.add("the attachment of vol on h9");
+    assertThat(adviceOf(h1)).contains("the attachment of vol on h9");
+    h2.plainClients.clear();
+    h3.setup(0, "--tls");
+    assertThat(adviceOf(h1)).contains("mirrorctl upgrade again on h1, h2.");
+  }
+
+  private static String adviceOf(Machine host) throws InterruptedException {
+    var query = UnprotectedClusterCheck.of(host.system.host, "h1", host, Env.system());
+    while (!query.get().getFirst().advice().startsWith("Next")) {
+      Thread.sleep(10);
+    }
+    assertThat(query.get().getFirst().severity()).isEqualTo(Severity.CRITICAL);
+    return query.get().getFirst().advice();
   }
 
   @Test

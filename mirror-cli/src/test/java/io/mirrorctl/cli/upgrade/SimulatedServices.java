@@ -39,6 +39,7 @@ final class SimulatedServices implements HostProcesses {
 
     boolean restartsOldProgram;
     boolean rejectsSettings;
+    String rejection = "unknown key colour";
 
     Unit(ServiceKind kind, String command) {
       this.kind = kind;
@@ -82,7 +83,12 @@ final class SimulatedServices implements HostProcesses {
   }
 
   void addProcess(ServiceKind kind, long pid, long parent) {
-    others.add(new HostService(kind, pid, parent, Optional.empty(), "", Optional.empty(), false));
+    addProcess(kind, pid, parent, false);
+  }
+
+  void addProcess(ServiceKind kind, long pid, long parent, boolean installed) {
+    others.add(
+        new HostService(kind, pid, parent, Optional.empty(), "", Optional.empty(), installed));
   }
 
   void attach(String array, long pid, ServiceKind supervisor, boolean hasWorker) {
@@ -99,14 +105,20 @@ final class SimulatedServices implements HostProcesses {
     if (command.getFirst().equals("systemd-run")) {
       checks.add(command);
       String checked = String.join(" ", command);
-      if (units.values().stream()
-          .anyMatch(unit -> unit.rejectsSettings && checked.contains(unit.command))) {
-        host.write("/run/mirrorctl-upgrade.check", "mirrorctl: unknown key colour\nUsage: ...\n");
-        throw new IOException("exit status 1");
+      for (Unit unit : units.values()) {
+        if (unit.rejectsSettings
+            && checked.contains(unit.command.replace("/usr/bin/mirrorctl", ""))) {
+          host.write(
+              "/run/mirrorctl-upgrade.check", "mirrorctl: " + unit.rejection + "\nUsage: ...\n");
+          throw new IOException("exit status 1");
+        }
       }
       return "";
     }
     String name = command.getLast();
+    if (command.get(1).equals("is-active")) {
+      return "";
+    }
     if (command.get(1).equals("show")) {
       return name.contains("*")
           ? String.join(

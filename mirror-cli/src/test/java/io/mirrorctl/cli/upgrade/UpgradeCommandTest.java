@@ -1,14 +1,19 @@
 package io.mirrorctl.cli.upgrade;
 
+import org.junit.jupiter.params.provider.CsvSource;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.cli.command.Mirrorctl;
+import io.mirrorctl.cli.setup.InstalledCluster;
+import io.mirrorctl.cli.setup.PlainListeners;
 import io.mirrorctl.cli.turn.UpgradeTurn;
 import io.mirrorctl.cli.upgrade.SimulatedServices.Unit;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.LockFile;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.client.PlainClientQuery.Report;
+import io.mirrorctl.nbd.client.PlainClientQuery.Support;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.DamageReport;
@@ -48,6 +53,7 @@ class UpgradeCommandTest {
   private Unit node;
   private List<NodeClient> nodes;
   private boolean refuses;
+  private Report servers = new Report(Support.NONE, List.of());
   private Runnable duringWait = () -> {};
   private String out;
   private String err;
@@ -117,7 +123,14 @@ class UpgradeCommandTest {
         };
     int code =
         Mirrorctl.commandLineFor("detach")
-            .addSubcommand(new UpgradeCommand(services.host, services, opener, home))
+            .addSubcommand(
+                new UpgradeCommand(
+                    services.host,
+                    services,
+                    opener,
+                    (host, dryRun, notes) ->
+                        InstalledCluster.pass(host, dryRun, notes, () -> servers),
+                    home))
             .setOut(new PrintWriter(output))
             .setErr(new PrintWriter(errors))
             .execute(("upgrade --json " + options).strip().split(" ", -1));
@@ -133,6 +146,105 @@ class UpgradeCommandTest {
 
   private List<String> results(String key) {
     return result(key).valueStream().map(JsonNode::asString).toList();
+  }
+
+  private String nodeFile() throws IOException {
+    return services.host.read("/etc/mirrorctl/node.yaml").orElseThrow();
+  }
+
+  private boolean keepsPlainListener(String... addresses) {
+    return PlainListeners.cover(services.host, List.of(addresses), List.of("192.0.2.2"));
+  }
+
+  @Test
+  void aClusterWithoutTlsMakesOnePassWithEachRun() throws IOException {
+    var _ = new InstalledCluster(root).install("h1", false, root);
+    services.attach("db", 100, ServiceKind.ATTACH_SERVICE, true);
+    String plain = nodeFile();
+    assertThat(upgrade(0, "--dry-run")).isEmpty();
+    refuses = true;
+    assertThat(upgrade(4, "")).isEmpty();
+    refuses = false;
+    assertThat(nodeFile()).isEqualTo(plain);
+
+    assertThat(upgrade(0, "")).containsOnlyOnce("restart mirrorctl@node", "reload db");
+    assertThat(nodeFile()).contains("tls: \"allow\"");
+
+    assertThat(upgrade(4, "")).containsExactly("permit [NODE]", "finish");
+    assertThat(out + err).contains("does not offer TLS on h1, h2");
+    servers = new Report(Support.OPTIONAL, List.of("the attachment of vol on h9"));
+    assertThat(upgrade(4, "")).doesNotContain("restart mirrorctl@node");
+    assertThat(out + err).contains("vol on h9");
+    assertThat(keepsPlainListener("192.0.2.1:10809")).isTrue();
+
+    servers = new Report(Support.OPTIONAL, List.of());
+    services.addProcess(ServiceKind.ATTACH_WORKER, 102, 100, true);
+    assertThat(upgrade(0, ""))
+        .containsSubsequence("permit [NODE]", "restart mirrorctl@node", "reload db", "finish")
+        .doesNotContain("restart mirrorctl-zookeeper");
+    assertThat(nodeFile()).contains("tls-client-certs: true");
+    assertThat(keepsPlainListener("192.0.2.1:10809")).isFalse();
+    assertThat(upgrade(0, "")).containsExactly("finish");
+  }
+
+  @Test
+  void aPassThatWasInterruptedAfterARebootIsCompletedInsteadOfSkipped() throws IOException {
+    var _ = new InstalledCluster(root).install("h1", false, root);
+    List.of(node, disk, zookeeper).forEach(unit -> unit.installed = true);
+    servers = new Report(Support.OPTIONAL, List.of());
+    duringWait = () -> refuses = true;
+    assertThat(upgrade(4, "")).doesNotContain("restart mirrorctl@node");
+    duringWait = () -> {};
+    refuses = false;
+
+    assertThat(upgrade(0, "")).containsOnlyOnce("restart mirrorctl@node");
+    assertThat(nodeFile()).contains("tls: \"allow\"");
+  }
+
+  @Test
+  void onlyTheListenersOfSetupStayPlainWithoutTheOptOut() throws IOException {
+    assertThat(keepsPlainListener("192.0.2.1:10809")).isFalse();
+    var _ = new InstalledCluster(root).install("h1", false, root);
+
+    assertThat(keepsPlainListener("192.0.2.1:10809", "unix:/run/nbd")).isTrue();
+    assertThat(keepsPlainListener("192.0.2.1:10809", "127.0.0.1:10809")).isFalse();
+    assertThat(keepsPlainListener(":10809")).isFalse();
+    assertThat(keepsPlainListener("192.0.2.1:10810")).isFalse();
+    assertThat(PlainListeners.cover(services.host, List.of("192.0.2.1:10809"), List.of()))
+        .isFalse();
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"active", "inactive"})
+  void aServerWithoutAuthenticationStopsTheUpgradeWithARemedyForTheOldRelease(String state) {
+    disk.state = state;
+    disk.rejectsSettings = true;
+    assertThat(upgrade(0, "--check")).isEmpty();
+    assertThat(err).contains("unknown key colour");
+
+    disk.rejection = "add certificates, or --insecure nbd";
+    for (String options : List.of("--check", "")) {
+      assertThat(upgrade(2, options)).isEmpty();
+      assertThat(out + err)
+          .contains("systemctl edit mirrorctl-disk@a.service", "MIRRORCTL_INSECURE=nbd");
+    }
+  }
+
+  @ParameterizedTest
+  @CsvSource({"none, '', 2", "none, 'insecure: [iscsi]', 0", "one-way, '', 0"})
+  void anInitiatorWithoutASecretStopsTheUpgradeUnlessTheNodeOptsOut(
+      String chap, String setting, int status) throws IOException {
+    services.host.write("/etc/node.yaml", "name: n1\niscsi: 192.0.2.1\n" + setting);
+    services.targets =
+        () ->
+            List.of(
+                new TargetStatus(
+                    "iqn.target", "single", false, Optional.empty(), List.of(), List.of(),
+                    List.of(new TargetStatus.Allowed("iqn.host", chap)), List.of()));
+
+    assertThat(upgrade(status, "--check")).isEmpty();
+    assertThat(upgrade(status, "").isEmpty()).isEqualTo(status != 0);
+    assertThat((out + err).contains("MIRRORCTL_INSECURE=iscsi")).isEqualTo(status != 0);
   }
 
   @Test
@@ -389,7 +501,8 @@ class UpgradeCommandTest {
   @Test
   void anArchiveNeedsItsLinkAndItsUnits() throws IOException {
     home = installProgram("opt/new");
-    for (String file : List.of("systemd/mirrorctl@.service", "systemd-generators/generator")) {
+    for (String file :
+        List.of("systemd/mirrorctl@.service", "systemd-generators/generator", "udev/rules")) {
       services.host.write("/opt/new/" + file, "new");
     }
     assertThat(upgrade(2, "")).isEmpty();
@@ -399,6 +512,8 @@ class UpgradeCommandTest {
     services.host.write("/etc/systemd/system/mirrorctl@.service", "new");
     assertThat(upgrade(2, "")).isEmpty();
     services.host.write("/etc/systemd/system-generators/generator", "new");
+    assertThat(upgrade(2, "")).isEmpty();
+    services.host.write("/etc/udev/rules.d/rules", "new");
     assertThat(upgrade(0, "")).contains("restart mirrorctl@node");
   }
 
