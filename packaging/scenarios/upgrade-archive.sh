@@ -15,13 +15,14 @@ upgrade_archive() {
   create_host h1
   on h1 'dpkg --remove mirrorctl'
   copy_archive "$installed"
-  type_manual h1 install.md 'tar -C /opt'
+  type_manual h1 install.md 'tar -C /opt' /udev/d
   type_console whole-disks.md '/dev/sdb /dev/sdc'
   start_clock
   copy_archive "$package"
   on h1 'mkdir /opt/NEW; tar -C /opt/NEW --strip-components=1 -xf packaging/target/mirrorctl-any.tar.gz'
 
   step "an incomplete installation is refused"
+  type_inline h1 upgrading.md '/opt/NEW/bin/mirrorctl upgrade --check'
   refused h1 'first run ln -sfn /opt/NEW/bin/mirrorctl /usr/bin/' '/opt/NEW/bin/mirrorctl upgrade'
   refused h1 'run cp /opt/NEW/systemd/' 'ln -sfn /opt/NEW/bin/mirrorctl /usr/bin/; mirrorctl upgrade'
 
@@ -34,5 +35,5 @@ upgrade_archive() {
   check_clock
   on h1 'systemctl stop clock'
   check_unsynced_file
-  on h1 'mirrorctl status >status; ! grep "0.4 or earlier" status'
+  on h1 "mirrorctl status >status; ! grep -F '$(dpkg-deb --field "$installed" Version)' status"
 }

@@ -1,10 +1,16 @@
 # shellcheck shell=bash disable=SC2154  # try-cluster defines the variables.
-# upgrade-cluster OLD.deb: three hosts are set up with release 0.4, without TLS and with whole disks. Under a verifying
-# writer, they install the package and run mirrorctl upgrade all at once; the command of h2 is killed once. The cluster
-# then turns on TLS, failover and pools with the commands of the manual, and is upgraded once more.
+# upgrade-cluster OLD.deb: three hosts are set up with release 0.6 and without TLS, and a host outside the cluster mounts
+# a second volume. Under a verifying writer, they install the package, one of them reboots, and they run mirrorctl upgrade
+# all at once; the command of h2 is killed once. A second round closes the cluster, which then turns on failover and is
+# upgraded once more.
 
-# shellcheck source=packaging/scenarios/add-tls.sh
-source "$here/scenarios/add-tls.sh"
+# The servers that each upgrade must restart.
+restarted_units="mirrorctl-zookeeper 'mirrorctl-disk@*' mirrorctl@node"
+
+# Prints a value that changes when /data is unmounted, or its device is created again.
+mount_identity() {
+  on "$1" "grep ' /data ' /proc/self/mountinfo; systemctl show -p ActiveEnterTimestampMonotonic data.mount"
+}
 
 # Starts the upgrade of a host in the background. With a second argument, the command is killed when it prints those
 # words, and is then repeated.
@@ -36,11 +42,14 @@ has_upgraded() {
 # Prints when the host began to stop its first server, when its last one was ready, and its name. All hosts share a clock.
 turn_of() {
   on "$1" "systemctl show --value -p ActiveExitTimestampMonotonic -p ActiveEnterTimestampMonotonic \
-    mirrorctl-zookeeper 'mirrorctl-disk@*' mirrorctl@node" | grep . | sort -n | sed -n '1p; $p' | xargs -I{} printf '%s ' {}
+    $restarted_units" | grep . | sort -n | sed -n '1p; $p' | xargs -I{} printf '%s ' {}
   echo "$1"
 }
 
-# install_package OLD-VERSION
+old_version() {
+  dpkg-deb --field "$installed" Version
+}
+
 install_package() {
   local host
   step "installing the package"
@@ -48,7 +57,7 @@ install_package() {
     cp "$package" "$work/$host/root/mirrorctl_new.deb"
     type_manual $host upgrading.md 'apt install' '/ upgrade/d' | grep 'run: mirrorctl upgrade'
   done
-  on h3 "mirrorctl status | grep -F '$1'"
+  on h3 "mirrorctl status | grep -F '$(old_version)'"
   on h1 'mirrorctl upgrade --dry-run | grep "restart mirrorctl-disk@sdb"'
   await_writes
 }
@@ -84,7 +93,7 @@ check_upgraded() {
   for host in h1 h2 h3; do
     on $host 'mirrorctl upgrade | grep "Nothing needed"; mirrorctl setup | grep "Nothing needed"; systemctl is-active mirrorctl-shutdown'
     await "the versions on $host" on $host \
-      'mirrorctl status >status; grep -F "[UU]" status; ! grep "0.4 or earlier" status | grep -E "node|server|worker"'
+      "mirrorctl status --test >status; grep -F '[UU]' status; ! grep -F '$(old_version)' status | grep -E 'node|server|worker'"
   done
 }
 
@@ -93,34 +102,69 @@ holder_identity() {
   on h3 'systemctl show -p InvocationID mirrorctl-guard@vol'
 }
 
-# The manual's loop runs on an operator's machine.
-turn_on_tls() (
-  # shellcheck disable=SC2317  # The block calls this function.
-  ssh() { on "${1#root@}" "${@:2}"; }
-  block=$(manual_block security.md 'for pass in')
-  eval "$block"
-)
+# await_unprotected PATTERN: the critical problem has advice that matches.
+await_unprotected() {
+  await "the advice: $1" on h3 "! mirrorctl status --test >/dev/null || exit 1
+    mirrorctl status --json | tr -d '\n' | grep -E 'cluster-unprotected.*$1'"
+}
 
+# Every server refuses a client without a certificate, and serves one with the certificate of the host.
+check_closed() {
+  local url
+  for url in nbd://h{1,2,3}:10809/vol nbd://h{1,2}:10810/sdb; do
+    refused h3 'requires TLS' "mirrorctl examine $url"
+  done
+  on h3 'mirrorctl check vol'
+}
+
+# start_plain_zookeeper HOST: starts a single server without authentication on port 2181.
+start_plain_zookeeper() {
+  printf '%s\n' dataDir=/var/lib/mirrorctl/zookeeper clientPort=2181 standaloneEnabled=false tickTime=1000 initLimit=10 \
+    syncLimit=5 "server.1=$1:2888:3888" >"$work/$1/etc/mirrorctl/zoo.cfg"
+  on "$1" 'mkdir -p /var/lib/mirrorctl/zookeeper; echo 1 >/var/lib/mirrorctl/zookeeper/myid; systemctl enable --now mirrorctl-zookeeper'
+}
+
+check_outside_mount() {
+  on h4 'md5sum --check --quiet sums; seq 10000 >>/data/file; sync /data/file; md5sum /data/file >sums'
+}
+
+# shellcheck disable=SC2034  # type_block reads old_cluster_options.
 upgrade_cluster() {
-  local host before
+  local host before old_cluster_options=
   [[ $installed != "$package" ]] || fail "this scenario needs OLD.deb"
-  for host in h1 h2 h3; do create_host $host; done
-  type_block '--cluster lab' "1s/ --tls//; $whole_disks"
+  for host in h1 h2 h3 h4; do create_host $host; done
+  type_block '--cluster lab' '1s/h1,h2,h3/&,h4/'
+  on h1 'mirrorctl create out --size 32M'
   await_redundancy h1 h2 h3
+  on h4 'mirrorctl attach out --nbd nbd://h1 --nbd nbd://h2 --at /data --mkfs ext4 --at-boot; touch /data/file; md5sum /data/file >sums'
   start_writer
-  before=$(mount_identity h3)
-  install_package '0.4 or earlier'
-  step "all hosts upgrade at once"
+  before=$(mount_identity h3 && mount_identity h4)
+  install_package
+
+  step "h1 reboots before its upgrade, and keeps its plain listeners"
+  shut_down h1
+  boot h1
+  await_redundancy h1 h2 h3
+  await_writes
+  await_unprotected 'does not offer TLS on h1, h2, h3'
+
+  step "all hosts upgrade at once, and make the first pass"
+  restarted_units="'mirrorctl-disk@*' mirrorctl@node"
   upgrade_all_hosts 'restart mirrorctl-disk'
   [[ -e $work/h2/root/killed ]] || fail "the upgrade of h2 was not interrupted"
-  grep 'attachment of vol keeps' "$work/h3/root/upgrade.log"
-  check_upgraded
 
-  step "turning on TLS"
-  turn_on_tls
-  refused h3 'requires TLS' 'mirrorctl examine nbd://h1:10810/sdb'
-  await_writes
-  [[ $(mount_identity h3) == "$before" ]] || fail "the file system was unmounted"
+  step "the second pass waits for the host outside the cluster"
+  await_unprotected 'the attachment of out on h4'
+  refused h1 'TLS cannot be required yet.*the attachment of out on h4' 'mirrorctl upgrade'
+  cp -p "$work"/h1/etc/mirrorctl/{cluster-ca.pem,host.pem,client-tls.conf} "$work/h4/etc/mirrorctl/"
+  on h4 'systemctl reload mirrorctl-attach@out'
+  await_unprotected 'upgrade again on h1, h2, h3'
+  upgrade_all_hosts
+  check_upgraded
+  check_closed
+  check_outside_mount
+  [[ $(mount_identity h3 && mount_identity h4) == "$before" ]] || fail "a file system was unmounted"
+  shut_down h4
 
   step "turning on failover, which attaches the array again"
   on h3 'systemctl stop writer'
@@ -129,23 +173,15 @@ upgrade_cluster() {
   await_writes
   await "two standbys" on h3 "mirrorctl failover vol | grep -E 'Standbys *: h., h.'"
   for host in h1 h2 h3; do
-    await "the last old process to vanish" on $host 'mirrorctl status >status; ! grep "0.4 or earlier" status'
+    await "the last old process to vanish" on $host "mirrorctl status >status; ! grep -F '$(old_version)' status"
   done
-
-  step "adding pools and a volume"
-  for host in h1 h2; do type_inline $host volumes.md 'mirrorctl setup --pool /dev/sdb' s/sdb/sdc/; done
-  type_inline h1 volumes.md 'mirrorctl create db --size 20G' s/20G/64M/
-  on h1 'mirrorctl attach db --at /srv/db --mkfs ext4 --wait; seq 100000 >/srv/db/file; sync /srv/db/file'
-  on h1 'mirrorctl detach db'
-  on h2 'mirrorctl attach db --at /srv/db --wait; seq 100000 | cmp - /srv/db/file; mirrorctl detach db'
-  await_redundancy h1 h2 h3
-  await_writes
 
   step "another upgrade restarts the pool servers, and leaves the holder alone"
   before=$(holder_identity)
   install_later_build
+  restarted_units+=' mirrorctl-zookeeper'
   upgrade_all_hosts
-  grep 'restart mirrorctl-disk@sdc' "$work/h1/root/upgrade.log"
+  grep 'restart mirrorctl-disk@sdb' "$work/h1/root/upgrade.log"
   grep 'reload  attachment vol' "$work/h3/root/upgrade.log"
   [[ $(holder_identity) == "$before" ]] || fail "the holder has lost its mount or its lease"
 

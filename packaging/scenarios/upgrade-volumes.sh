@@ -54,7 +54,7 @@ check_indexes() {
 upgrade_and_convert() {
   local host before old_server
   before=$(attachment_identities) old_server=$(server)
-  install_package "$(dpkg-deb --field "$installed" Version)"
+  install_package
   expect_same_server "all hosts upgrade at once" upgrade_all_hosts
   for host in h1 h2 h3; do
     prints '^false$' on $host 'mirrorctl upgrade --json | jq .changed'
