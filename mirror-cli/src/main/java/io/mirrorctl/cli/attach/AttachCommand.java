@@ -110,8 +110,8 @@ public final class AttachCommand extends DiskSubcommand {
       paramLabel = "nbd|fuse",
       description =
           "How to create the device: nbd uses the nbd kernel module and nbd-client; fuse uses"
-              + " FUSE and a loop device. Default: nbd on Linux 6.14 or later and fuse on older"
-              + " kernels, or the other one if that is unavailable.")
+              + " FUSE and a loop device. Default: nbd on Linux 6.14 or later if it is available, and"
+              + " otherwise fuse. Snapshots always use fuse.")
   private Optional<BlockDeviceBackend> via;
 
   @Option(
@@ -215,7 +215,7 @@ public final class AttachCommand extends DiskSubcommand {
                 mountOptions.orElse("")));
     Optional<Path> directory = directory();
     checkAvailable(snapshot, directory);
-    BlockDeviceBackend backend = backend(snapshot, console);
+    BlockDeviceBackend backend = BlockDeviceBackendSelector.forSnapshot(via);
     steps.run(
         node(),
         export -> {
@@ -226,7 +226,7 @@ public final class AttachCommand extends DiskSubcommand {
     }
     if (directory.isEmpty()) {
       console.note(
-          "writes to the device do not change the snapshot, and detach discards them; mount its file systems with -o ro, or XFS with -o ro,nouuid");
+          "writes to the device do not change the snapshot, and detach discards them; mount its file systems with -o ro,nosuid,nodev, and add nouuid for XFS");
     }
     return printAttached(snapshot, directory, console);
   }
