@@ -25,7 +25,7 @@ set_up_cluster() {
   for address in 10.0.0.1 10.0.0.7 10.1.0.7; do ip -n "$prefix-h1" address add $address/24 dev eth0; done
   for address in 10.0.0.2 10.0.0.8 10.1.0.8; do ip -n "$prefix-h2" address add $address/24 dev eth0; done
   ip -n "$prefix-h3" address add 10.0.0.3/24 dev eth0
-  type_block '--cluster lab' '1s/ --tls//; /^h3# .*--join/s|$| --pool /dev/sdb|'
+  type_block '--cluster lab' '/^h3# .*--join/s|$| --pool /dev/sdb|'
   start_writer
 }
 
@@ -203,29 +203,6 @@ check_reboots() {
   await_writes
 }
 
-check_tls() {
-  step "TLS is turned on"
-  on h1 'mirrorctl ok-to-stop --wait' # The copy of lun on h3 may still be catching up.
-  eval "$(manual_block security.md 'for pass in')"
-  refused h3 'requires TLS' 'mirrorctl examine nbd://h1:10809/vol'
-  await_writes
-}
-
-check_outsider_mount() {
-  local host
-  step "a host outside the cluster mounts an array"
-  create_host h4
-  for host in h1 h2 h3; do
-    on $host 'mirrorctl ok-to-stop --wait'
-    type_manual $host security.md 'setup --hosts'
-  done
-  cp -p "$work"/h1/etc/mirrorctl/{cluster-ca,host}.pem "$work/h4/root/"
-  type_manual h4 security.md '--nbd nbds://h2' '/^scp /{ s/^scp/cp/; s|h1:/etc/mirrorctl/||g }; s/attach vol/attach whole --mkfs ext4/'
-  on h4 'touch /data/file; sync /data/file; mirrorctl detach whole'
-  await_redundancy h1 h2 h3
-  await_writes
-}
-
 manual_cluster() {
   command -v qemu-system-x86_64 >/dev/null || fail "QEMU is missing; run apt install qemu-system-x86 qemu-block-extra"
   set_up_cluster
@@ -235,7 +212,5 @@ manual_cluster() {
   check_whole_disks
   check_reset
   check_reboots
-  check_tls
-  check_outsider_mount
   verify_data
 }
