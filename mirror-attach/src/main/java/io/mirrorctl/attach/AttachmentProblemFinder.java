@@ -26,11 +26,6 @@ import java.util.function.Supplier;
 public final class AttachmentProblemFinder {
   private AttachmentProblemFinder() {}
 
-  /** Works like {@link #reportThrough(NodeDaemon, Supplier)} without further problems. */
-  public static void reportThrough(NodeDaemon node) {
-    reportThrough(node, List::of);
-  }
-
   /**
    * Makes a node report the problems and the file systems of this host's attachments.
    *

@@ -3,12 +3,16 @@ package io.mirrorctl.cli.setup;
 import com.google.common.reflect.Reflection;
 import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.core.env.Loop;
+import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
+import io.mirrorctl.dlm.zookeeper.ZooKeeperStore;
 import java.io.IOException;
 import java.lang.reflect.InvocationHandler;
 import java.net.InetAddress;
 import java.nio.file.Path;
 import java.util.Arrays;
 import java.util.List;
+import java.util.concurrent.CompletableFuture;
 
 /**
  * A program that runs {@code setup} on a directory instead of this host, and starts no services. It
@@ -55,6 +59,11 @@ public final class SetupInDirectory {
     @Override
     public List<InetAddress> addressesTowards(InetAddress other) {
       return List.of();
+    }
+
+    @Override
+    public CompletableFuture<ZooKeeperStore> connect(ZooKeeperOptions options, Loop loop) {
+      return CompletableFuture.failedFuture(new IOException("no ZooKeeper runs"));
     }
 
     @Override

@@ -5,6 +5,7 @@ import static java.util.stream.Collectors.joining;
 
 import com.google.common.hash.Hashing;
 import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.core.env.Env;
 import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -65,7 +66,8 @@ public record CertificateAuthority(String keyStore) {
             "-alias",
             CA,
             "-dname",
-            "CN=mirrorctl-ca",
+            // ZooKeeper trusts only one of several authorities with the same name.
+            "CN=mirrorctl-ca-" + Env.system().randomUuid(),
             "-ext",
             "bc:c",
             "-ext",

@@ -37,6 +37,7 @@ import java.util.stream.IntStream;
  * @param tlsAddedLater whether the cluster was created without TLS, and has begun to turn it on;
  *     see {@link TlsRollout}. Its disks keep their {@code nbd://} URLs. Earlier releases would use
  *     those without TLS, so it is intended that they reject a file with this key
+ * @param history absent until a host has been dropped or the key replaced; see {@link #keys}
  */
 record ClusterDefinition(
     String name,
@@ -45,7 +46,8 @@ record ClusterDefinition(
     List<ClusterHost> hosts,
     Optional<String> zookeeper,
     CertificateAuthority authority,
-    @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean tlsAddedLater) {
+    @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean tlsAddedLater,
+    @JsonInclude(JsonInclude.Include.NON_ABSENT) Optional<ClusterKeys.History> history) {
   static final int VOTERS = 3;
   private static final int MAX_HOSTS = 64;
 
@@ -75,14 +77,16 @@ record ClusterDefinition(
       List<ClusterHost> hosts,
       Optional<String> zookeeper,
       CertificateAuthority authority) {
-    this(name, revision, tls, hosts, zookeeper, authority, false);
+    this(name, revision, tls, hosts, zookeeper, authority, false, Optional.empty());
   }
 
   /** Reads a cluster file. */
   static ClusterDefinition read(Path file) throws CommandException {
     try {
       ClusterDefinition cluster = ClusterFileParser.parse(SizeLimitedFileIo.readUnicode(file));
-      var _ = cluster.authority().certificate();
+      for (CertificateAuthority key : cluster.keys().accepted()) {
+        var _ = key.certificate();
+      }
       return cluster;
     } catch (IOException e) {
       throw new CommandException(
@@ -111,13 +115,31 @@ record ClusterDefinition(
 
   /** Returns a copy for the next pass of a {@link TlsRollout}. */
   ClusterDefinition withNextTlsMode() {
-    return new ClusterDefinition(name, revision, tlsAddedLater, hosts, zookeeper, authority, true);
+    return new ClusterDefinition(
+        name, revision, tlsAddedLater, hosts, zookeeper, authority, true, history);
   }
 
   /** Returns a copy with the TLS settings of another definition. */
   ClusterDefinition withTlsOf(ClusterDefinition other) {
     return new ClusterDefinition(
-        name, revision, other.tls, hosts, zookeeper, authority, other.tlsAddedLater);
+        name, revision, other.tls, hosts, zookeeper, authority, other.tlsAddedLater, history);
+  }
+
+  ClusterKeys keys() {
+    return new ClusterKeys(
+        authority, history.orElseGet(() -> ClusterKeys.History.initial(authority)));
+  }
+
+  ClusterDefinition with(ClusterKeys keys) {
+    return new ClusterDefinition(
+        name,
+        revision,
+        tls,
+        hosts,
+        zookeeper,
+        keys.authority(),
+        tlsAddedLater,
+        Optional.of(keys.history()).filter(one -> one.step() > 0 || !one.dropped().isEmpty()));
   }
 
   List<ClusterHost> voters() {
@@ -200,6 +222,8 @@ record ClusterDefinition(
     }
     return next.size() == hosts.size() && next.containsAll(hosts)
         ? this
-        : new ClusterDefinition(name, revision + 1, tls, next, zookeeper, authority, tlsAddedLater);
+        : new ClusterDefinition(
+                name, revision + 1, tls, next, zookeeper, authority, tlsAddedLater, history)
+            .with(keys().afterListing(hosts, next));
   }
 }

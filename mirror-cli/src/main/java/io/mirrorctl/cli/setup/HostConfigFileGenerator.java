@@ -12,12 +12,14 @@ import io.mirrorctl.node.daemon.inventory.VersionedJsonCodec;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.ArrayList;
+import java.util.Collection;
 import java.util.Collections;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.stream.Stream;
 
 /**
@@ -53,7 +55,11 @@ final class HostConfigFileGenerator {
     if (settings.cluster().isPresent()) {
       ClusterDefinition cluster = settings.cluster().get();
       files.put(cluster.file(), VersionedJsonCodec.encode(cluster));
-      files.put(CA, cluster.authority().certificate());
+      var authorities = new StringBuilder();
+      for (CertificateAuthority key : cluster.keys().accepted()) {
+        authorities.append(key.certificate());
+      }
+      files.put(CA, authorities.toString());
       files.put(IDENTITY, settings.identity());
       if (!cluster.moves().isEmpty()) {
         files.put(MovedHosts.HOST_FILE, HEADER + MovedHosts.format(cluster.moves()));
@@ -88,6 +94,11 @@ final class HostConfigFileGenerator {
   /** Returns the units in the order in which they start. */
   List<String> units() {
     return units;
+  }
+
+  /** Returns the units that run a server. */
+  Collection<String> services() {
+    return unitsByFile.values();
   }
 
   /** Returns the shell commands that replace the systemd units on a host without systemd. */
@@ -181,10 +192,8 @@ final class HostConfigFileGenerator {
   }
 
   private void addZooKeeper(ClusterDefinition cluster) {
-    // The directory name is derived from the CA's key, so that a later cluster of the same name
-    // does not inherit this cluster's data.
-    String data =
-        "/var/lib/mirrorctl/zookeeper-" + cluster.authority().derive("directory").substring(0, 8);
+    // A later cluster of the same name must not inherit this cluster's data.
+    String data = "/var/lib/mirrorctl/zookeeper-" + cluster.keys().history().cluster();
     files.put(data + "/myid", settings.self().serverId() + "\n");
     var text =
         new StringBuilder(
@@ -219,6 +228,10 @@ final class HostConfigFileGenerator {
                   voter.serverId(),
                   voter.endpoint(ClusterHost.QUORUM_PORT),
                   ClusterHost.ELECTION_PORT));
+    }
+    Set<String> dropped = cluster.keys().history().dropped().keySet();
+    if (!dropped.isEmpty()) {
+      text.append("refusedHosts=%s\n".formatted(String.join(",", dropped)));
     }
     commands.add("mirrorctl zookeeper /etc/mirrorctl/zoo.cfg");
     addService("mirrorctl-zookeeper.service", "/etc/mirrorctl/zoo.cfg", text);
@@ -284,7 +297,10 @@ final class HostConfigFileGenerator {
     keys.put("cluster", cluster.name());
     if (cluster.zookeeper().isPresent()) {
       files.put(
-          ZOOKEEPER_USER, cluster.name() + ":" + cluster.authority().derive("password") + "\n");
+          ZOOKEEPER_USER,
+          cluster.keys().logins().stream()
+              .map(key -> cluster.name() + ":" + key.derive("password") + "\n")
+              .collect(joining()));
       keys.put("zookeeper", cluster.zookeeper().get());
       keys.put("zookeeper-user", ZOOKEEPER_USER);
     } else {

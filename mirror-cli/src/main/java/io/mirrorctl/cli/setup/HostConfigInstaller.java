@@ -102,6 +102,10 @@ final class HostConfigInstaller {
     edits.notes().forEach(notes);
     Sets.difference(edits.edited(), writes.keySet())
         .forEach(file -> steps.accept(new Step("keep", file)));
+    if (changesKeys(settings)) {
+      restarts.addAll(desired.services());
+      recordKeys(settings, restarts);
+    }
     List<HostPools.Entry> added = settings.pools().notIn(previousPools);
     for (HostPools.Entry pool : added) {
       pools.create(pool, settings, notes);
@@ -198,6 +202,29 @@ final class HostConfigInstaller {
       }
     }
     return writes;
+  }
+
+  private boolean changesKeys(HostSetupSettings settings) {
+    return previous
+        .flatMap(state -> state.settings().cluster())
+        .filter(old ->
+            !old.keys().progress().equals(settings.cluster().orElseThrow().keys().progress()))
+        .isPresent();
+  }
+
+  /** Saves new keys before any file has them, so that the run after a crash continues with them. */
+  private void recordKeys(HostSetupSettings settings, Set<String> restarts) throws IOException {
+    SetupState state = previous.orElseThrow();
+    ClusterDefinition cluster =
+        state.settings().cluster().orElseThrow().with(settings.cluster().orElseThrow().keys());
+    if (!dryRun) {
+      new SetupState(
+              state.settings().with(cluster, settings.identity()),
+              generated,
+              state.units(),
+              List.copyOf(restarts))
+          .save(host);
+    }
   }
 
   private void publishMovedHosts() throws IOException {

@@ -1,6 +1,9 @@
 package io.mirrorctl.cli.setup;
 
 import com.google.common.net.InetAddresses;
+import io.mirrorctl.core.env.Loop;
+import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
+import io.mirrorctl.dlm.zookeeper.ZooKeeperStore;
 import java.io.IOException;
 import java.net.DatagramSocket;
 import java.net.InetAddress;
@@ -11,6 +14,7 @@ import java.net.Socket;
 import java.net.UnknownHostException;
 import java.util.List;
 import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
 
 /** The network as seen from this host. All addresses are numeric IP addresses. */
 interface HostNetwork {
@@ -68,6 +72,9 @@ interface HostNetwork {
   /** Returns whether a port accepts connections. */
   boolean acceptsConnections(String address, int port);
 
+  /** Opens a session with the cluster's ZooKeeper servers. */
+  CompletableFuture<ZooKeeperStore> connect(ZooKeeperOptions options, Loop loop);
+
   /** The real network. */
   final class Sockets implements HostNetwork {
     private static final int TIMEOUT_MILLIS = 2_000;
@@ -91,6 +98,11 @@ interface HostNetwork {
       } catch (IOException e) {
         return List.of();
       }
+    }
+
+    @Override
+    public CompletableFuture<ZooKeeperStore> connect(ZooKeeperOptions options, Loop loop) {
+      return ZooKeeperStore.connect(options, loop);
     }
 
     @Override

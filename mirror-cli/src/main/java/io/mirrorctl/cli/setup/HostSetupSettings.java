@@ -64,6 +64,10 @@ record HostSetupSettings(
     return new HostSetupSettings(name, Optional.of(changed), identity, witness, disks, pools);
   }
 
+  HostSetupSettings with(ClusterDefinition changed, String newIdentity) {
+    return new HostSetupSettings(name, Optional.of(changed), newIdentity, witness, disks, pools);
+  }
+
   HostSetupSettings with(HostPools changed) {
     return new HostSetupSettings(name, cluster, identity, witness, disks, changed);
   }

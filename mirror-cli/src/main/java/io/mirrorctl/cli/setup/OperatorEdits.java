@@ -189,11 +189,16 @@ final class OperatorEdits {
       return false;
     }
     ClusterDefinition copy = ClusterDefinition.read(host.path(file));
-    if (!copy.authority().equals(cluster.get().authority())) {
+    if (!copy.keys().belongsToClusterOf(cluster.get().keys())) {
       throw new CommandException(
           ExitCode.PROTECTED,
           "%s belongs to another cluster; join it with --join, or move the file away"
               .formatted(file));
+    }
+    if (cluster.get().keys().lacksKeyOf(copy.keys())) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "%1$s has a newer key than this host uses; to apply it, add --join %1$s".formatted(file));
     }
     if (copy.revision() > cluster.get().revision()) {
       throw new CommandException(

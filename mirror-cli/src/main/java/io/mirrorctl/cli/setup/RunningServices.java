@@ -12,6 +12,7 @@ import io.mirrorctl.node.daemon.AutostartNames;
 import io.mirrorctl.node.daemon.HostShutdownReadiness;
 import io.mirrorctl.node.daemon.KnownServerAddresses;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
 import java.time.Duration;
@@ -48,6 +49,9 @@ interface RunningServices {
    * arrays for which that is impossible.
    */
   List<String> reloadAttachments() throws IOException, InterruptedException;
+
+  /** Describes the outside clients whose files lack a key that this host accepts, with advice. */
+  List<String> outdatedClients() throws IOException, InterruptedException;
 
   /** Returns the time of a monotonic clock. */
   long millis();
@@ -103,6 +107,14 @@ interface RunningServices {
     @Override
     public List<String> reloadAttachments() throws IOException, InterruptedException {
       return AttachmentReloader.reloadAll(env);
+    }
+
+    @Override
+    public List<String> outdatedClients() throws IOException, InterruptedException {
+      return node.call(new NodeRequest.Problems()).problems().stream()
+          .filter(ProblemCode.CLIENT_OUTDATED::matches)
+          .map(problem -> problem.headline() + " mirrorctl status shows how to issue new files.")
+          .toList();
     }
 
     @Override

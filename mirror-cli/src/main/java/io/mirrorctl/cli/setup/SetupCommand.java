@@ -19,6 +19,8 @@ import java.io.IOException;
 import java.net.UnixDomainSocketAddress;
 import java.nio.channels.SocketChannel;
 import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.attribute.PosixFilePermissions;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -56,7 +58,9 @@ public final class SetupCommand extends Subcommand {
       names = "--force",
       description =
           "With --remove, continue even if this host has the last copy of a snapshot. With"
-              + " --replace-pool, give up the data that only the dead pool has. No file is erased.")
+              + " --replace-pool, give up the data that only the dead pool has. With"
+              + " --hosts, drop a host that is still running. With --new-key, continue although outside"
+              + " clients have no new files. No file is erased.")
   private boolean force;
 
   @Mixin private DryRunOption dryRun;
@@ -67,6 +71,8 @@ public final class SetupCommand extends Subcommand {
 
   /** The next steps in turning on TLS, which are printed even if nothing has changed. */
   private List<String> tlsAdvice = List.of();
+
+  private List<String> keyAdvice = List.of();
 
   SetupCommand() {
     this(HostSystem.local(), new HostNetwork.Sockets());
@@ -85,8 +91,12 @@ public final class SetupCommand extends Subcommand {
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     work().begin(new CommandWork(CommandWork.Kind.FOREGROUND, "the setup of this host", "status"));
-    if (force && !remove && options.replacedPool.isEmpty()) {
-      throw usage("--force requires --remove or --replace-pool");
+    if (force
+        && !remove
+        && options.replacedPool.isEmpty()
+        && options.hosts.isEmpty()
+        && !options.newKey) {
+      throw usage("--force requires --remove, --replace-pool, --hosts or --new-key");
     }
     if (!Files.isWritable(host.path("/etc"))) {
       throw new CommandException(ExitCode.FAILED, "setup cannot write to /etc; run it as root");
@@ -118,7 +128,7 @@ public final class SetupCommand extends Subcommand {
           new DiskExportPreparer(host, dryRun.isGiven(), note -> console.note("%s", note));
       summary =
           remove
-              ? uninstall(previous, installer, exports)
+              ? uninstall(previous, installer, exports, console)
               : install(state, installer, exports, console);
     } catch (IllegalArgumentException e) {
       throw usage("%s", e.getMessage());
@@ -151,6 +161,7 @@ public final class SetupCommand extends Subcommand {
       }
     }
     tlsAdvice.forEach(report::line);
+    keyAdvice.forEach(report::line);
     console.print(report.build());
     return ExitCode.DONE;
   }
@@ -167,7 +178,8 @@ public final class SetupCommand extends Subcommand {
   private List<String> uninstall(
       Optional<HostSetupSettings> previous,
       HostConfigInstaller installer,
-      DiskExportPreparer exports)
+      DiskExportPreparer exports,
+      Console console)
       throws IOException, InterruptedException {
     checkArgument(
         requireNonNull(spec().mixins().get("options")).options().stream()
@@ -185,6 +197,11 @@ public final class SetupCommand extends Subcommand {
               previous.get().pools().entries(),
               "; to remove the whole cluster and keep the files, add --force");
         }
+      }
+      if (previous.get().cluster().isPresent()
+          && hasMajority(previous.get(), host.runsSystemd())
+          && !dryRun.isGiven()) {
+        keyReplacement(console).reportRemoval(previous.get());
       }
       installer.uninstall();
       exports.forgetExcept(previous.get().disks(), List.of());
@@ -205,7 +222,14 @@ public final class SetupCommand extends Subcommand {
     Optional<HostSetupSettings> previous = state.map(SetupState::settings);
     installer.unmountFailedPools();
     HostSetupSettings settings =
-        new SetupPlanner(options, previous, network, exports).plan(HostName.local());
+        new SetupPlanner(options, previous, network, exports, force).plan(HostName.local());
+    Optional<HostSetupSettings> member = previous.filter(old -> old.cluster().isPresent());
+    checkArgument(
+        !options.newKey || member.isPresent(), "--new-key requires a host that is in a cluster");
+    KeyReplacement.checkDropped(options.erased, settings.cluster());
+    if (options.join.isPresent() && !dryRun.isGiven()) {
+      makePrivate(options.join.get(), console);
+    }
     if (previous.isPresent()) {
       List<HostSetupSettings.Export> removed = new ArrayList<>(previous.get().disks());
       removed.removeAll(settings.disks());
@@ -230,7 +254,11 @@ public final class SetupCommand extends Subcommand {
     if (options.tls && settings.cluster().isPresent()) {
       settings = rollout.begin(settings, state);
     }
-    boolean majority = hasMajority(settings);
+    KeyReplacement keys = keyReplacement(console);
+    if (member.isPresent()) {
+      settings = keys.begin(settings, member.get(), options.newKey, force, dryRun.isGiven());
+    }
+    boolean majority = hasMajority(settings, true) && !returnsAfterDrop(settings, member);
     List<HostSetupSettings.Export> before =
         previous.map(HostSetupSettings::disks).orElse(List.of());
     exports.record(settings.disks().stream().filter(disk -> !before.contains(disk)).toList());
@@ -247,10 +275,49 @@ public final class SetupCommand extends Subcommand {
         boolean wasMember = previous.flatMap(HostSetupSettings::cluster).isPresent();
         tlsAdvice = rollout.advice(settings, options.tls && wasMember);
       }
+
+      if (settings.cluster().isPresent()
+          && (majority || options.newKey || !options.erased.isEmpty())) {
+        // Without systemd, the ZooKeeper server of a new host has not started yet.
+        boolean joined =
+            member.isEmpty()
+                && options.join.isPresent()
+                && (host.runsSystemd() || hasMajority(settings, false));
+        keyAdvice = keys.finish(settings, options.erased, joined);
+      }
     }
 
     settings.cluster().ifPresent(cluster -> noteRenumberedNames(cluster, console));
     return summary(settings, previous, majority);
+  }
+
+  private KeyReplacement keyReplacement(Console console) {
+    return new KeyReplacement(
+        host,
+        network,
+        services,
+        new KeyRecordAccess(host, network, root()),
+        note -> console.note("%s", note));
+  }
+
+  /**
+   * ZooKeeper refuses such a host until the other hosts list it again, so its node cannot start.
+   */
+  private boolean returnsAfterDrop(HostSetupSettings settings, Optional<HostSetupSettings> member)
+      throws IOException {
+    return member.isEmpty()
+        && options.join.isPresent()
+        && options.joinedCluster().keys().history().dropped().containsKey(settings.name());
+  }
+
+  private static void makePrivate(Path file, Console console) {
+    try {
+      if (Files.isRegularFile(file)) {
+        Files.setPosixFilePermissions(file, PosixFilePermissions.fromString("rw-------"));
+      }
+    } catch (IOException _) {
+      console.note("%s contains the cluster's key, and cannot be made private; delete it", file);
+    }
   }
 
   private void checkLoss(String hostName, HostPools.Entry dead, Console console)
@@ -312,12 +379,12 @@ public final class SetupCommand extends Subcommand {
     }
   }
 
-  private boolean hasMajority(HostSetupSettings settings) {
+  private boolean hasMajority(HostSetupSettings settings, boolean ownServerRuns) {
     List<ClusterHost> voters = settings.cluster().map(ClusterDefinition::voters).orElse(List.of());
     return voters.isEmpty()
         || voters.stream()
                 .filter(voter ->
-                    voter.equals(settings.self())
+                    (ownServerRuns && voter.equals(settings.self()))
                         || network.acceptsConnections(voter.address(), ClusterHost.ZOOKEEPER_PORT))
                 .count()
             > voters.size() / 2;

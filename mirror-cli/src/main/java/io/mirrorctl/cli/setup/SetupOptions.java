@@ -1,5 +1,6 @@
 package io.mirrorctl.cli.setup;
 
+import io.mirrorctl.node.answer.CommandException;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
@@ -102,6 +103,22 @@ final class SetupOptions {
   boolean tls;
 
   @Option(
+      names = "--new-key",
+      description =
+          "Replace the cluster's key, after a host was stolen or the cluster file has leaked. Each"
+              + " run takes this host through one of three passes, restarts its services, and prints"
+              + " the next step. File systems stay mounted.")
+  boolean newKey;
+
+  @Option(
+      names = "--erased",
+      paramLabel = "HOST",
+      split = ",",
+      description =
+          "Confirm that a host which is omitted from --hosts no longer has the cluster's key.")
+  List<String> erased = new ArrayList<>();
+
+  @Option(
       names = "--witness",
       description = "Run only ZooKeeper on this host, as the third vote for two storage hosts.")
   boolean witness;
@@ -113,4 +130,14 @@ final class SetupOptions {
           "With --cluster: use this existing ensemble. A generated password protects the"
               + " cluster's entries.")
   Optional<String> zookeeper = Optional.empty();
+
+  private Optional<ClusterDefinition> joined = Optional.empty();
+
+  /** Returns the contents of the file given with {@code --join}, which can be a pipe. */
+  ClusterDefinition joinedCluster() throws CommandException {
+    if (joined.isEmpty()) {
+      joined = Optional.of(ClusterDefinition.read(join.orElseThrow()));
+    }
+    return joined.get();
+  }
 }

@@ -29,12 +29,14 @@ import java.util.stream.Stream;
  * DiskExportPreparer#excludeFromMd}. Invalid options cause an {@link IllegalArgumentException}.
  *
  * @param previous the settings of the last run
+ * @param force whether a running host may be dropped
  */
 record SetupPlanner(
     SetupOptions options,
     Optional<HostSetupSettings> previous,
     HostNetwork network,
-    DiskExportPreparer exports) {
+    DiskExportPreparer exports,
+    boolean force) {
   HostSetupSettings plan(String hostName) throws IOException {
     HostSetupSettings settings = planWithoutPools(hostName);
     return settings.with(
@@ -74,7 +76,10 @@ record SetupPlanner(
     String identity =
         previous
             .filter(old ->
-                old.cluster().isPresent() && old.self().allAddresses().equals(self.allAddresses()))
+                old.cluster()
+                        .map(ClusterDefinition::authority)
+                        .equals(Optional.of(cluster.authority()))
+                    && old.self().allAddresses().equals(self.allAddresses()))
             .map(HostSetupSettings::identity)
             .orElse("");
     checkMovedHostsRun(cluster, self);
@@ -109,13 +114,13 @@ record SetupPlanner(
     if (options.join.isEmpty()) {
       return own;
     }
-    ClusterDefinition given = ClusterDefinition.read(options.join.get());
+    ClusterDefinition given = options.joinedCluster();
     if (own.isEmpty()) {
       // The hosts of a cluster from before TLS was the default cannot reach a host that requires
       // it.
       return Optional.of(given.tlsMode() == NbdTls.Mode.OFF ? given.withNextTlsMode() : given);
     }
-    checkSameCluster(own.get().authority().equals(given.authority()), own.get());
+    checkSameCluster(own.get().keys().belongsToClusterOf(given.keys()), own.get());
     checkArgument(
         given.revision() != own.get().revision() || given.hasSameHosts(own.get()),
         "the file lists the hosts %s, but this host has %s; pass the correct list with --hosts instead of --join",
@@ -127,7 +132,13 @@ record SetupPlanner(
             || (given.revision() == own.get().revision()
                 && given.moves().size() > own.get().moves().size());
     // Only a TlsRollout takes a running host through a pass, because that needs its checks.
-    return newer ? Optional.of(given.withTlsOf(own.get())) : own;
+    ClusterDefinition next = newer ? given.withTlsOf(own.get()) : own.get();
+    return Optional.of(
+        next.with(
+            own.get()
+                .keys()
+                .afterJoining(given.keys())
+                .afterListing(own.get().hosts(), next.hosts())));
   }
 
   private static void checkSameCluster(boolean same, ClusterDefinition own) {
@@ -182,10 +193,10 @@ record SetupPlanner(
             "%s is still running at %s; to move it to %s, first run this command there"
                 .formatted(old.name(), old.address(), moved.get().address()));
       }
-      if (moved.isEmpty() && isRunning(old)) {
+      if (moved.isEmpty() && !force && isRunning(old)) {
         throw new CommandException(
             ExitCode.PROTECTED,
-            "--hosts omits %s, which is still running at %s; list it, or first run mirrorctl setup --remove there"
+            "--hosts omits %s, which is still running at %s; list it, or first run mirrorctl setup --remove there. To lock it out although it runs, add --force; its disks then become unavailable"
                 .formatted(old.name(), old.address()));
       }
     }

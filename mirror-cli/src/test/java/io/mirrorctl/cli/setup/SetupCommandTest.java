@@ -12,6 +12,9 @@ import io.mirrorctl.cli.command.NodeRig;
 import io.mirrorctl.cli.host.FakeSystemd;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.Loop;
+import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
+import io.mirrorctl.dlm.zookeeper.ZooKeeperStore;
 import io.mirrorctl.net.MovedHosts;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -40,6 +43,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.concurrent.CompletableFuture;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
@@ -90,6 +94,11 @@ class SetupCommandTest {
               Stream.of("fe80::1", "2001:db8::1"), addresses.stream(), moreAddresses.stream())
           .map(InetAddress::ofLiteral)
           .toList();
+    }
+
+    @Override
+    public CompletableFuture<ZooKeeperStore> connect(ZooKeeperOptions options, Loop loop) {
+      return CompletableFuture.failedFuture(new IOException("no ZooKeeper runs"));
     }
 
     @Override
@@ -348,7 +357,9 @@ class SetupCommandTest {
     assertThat(linked).content(UTF_16LE).isEqualTo(moved);
     assertThat(PosixFilePermissions.toString(Files.getPosixFilePermissions(linked)))
         .isEqualTo("rw-r-----");
-    assertThat(h1.path(ZOO)).content(ISO_8859_1).isEqualTo(zoo.replace("192.0.2.2", "192.0.2.4"));
+    assertThat(h1.path(ZOO))
+        .content(ISO_8859_1)
+        .isEqualTo(zoo.replace("192.0.2.2", "192.0.2.4") + "\nrefusedHosts=h2\n");
     assertThat(h1.path(DISK)).content().isEqualTo(env.replace("192.0.2.2", "192.0.2.4"));
 
     h1.system.active.clear();

@@ -6,6 +6,9 @@ import io.mirrorctl.cli.command.Cli;
 import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.cli.host.FakeSystemd;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.Loop;
+import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
+import io.mirrorctl.dlm.zookeeper.ZooKeeperStore;
 import io.mirrorctl.nbd.ClientTlsPolicy;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdTls.Mode;
@@ -28,6 +31,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.TreeMap;
+import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Tag;
@@ -183,6 +187,11 @@ class TlsRolloutTest {
     }
 
     @Override
+    public List<String> outdatedClients() {
+      return List.of();
+    }
+
+    @Override
     public long millis() {
       return now;
     }
@@ -200,6 +209,11 @@ class TlsRolloutTest {
     @Override
     public List<InetAddress> addressesTowards(InetAddress other) {
       return List.of();
+    }
+
+    @Override
+    public CompletableFuture<ZooKeeperStore> connect(ZooKeeperOptions options, Loop loop) {
+      return CompletableFuture.failedFuture(new IOException("no ZooKeeper runs"));
     }
 
     @Override

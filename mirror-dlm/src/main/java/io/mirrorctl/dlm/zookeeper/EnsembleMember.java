@@ -89,6 +89,7 @@ public final class EnsembleMember implements Closeable {
     DEFAULTS.forEach((key, value) ->
         System.getProperties().putIfAbsent("zookeeper." + key, System.getProperty(key, value)));
     DigestLogins.allowOnServer();
+    RefusedHosts.install();
     var member = new EnsembleMember(file, config, Env.system());
     Thread.ofPlatform().name("zookeeper-supervisor").daemon(true).start(member::run);
     return member;

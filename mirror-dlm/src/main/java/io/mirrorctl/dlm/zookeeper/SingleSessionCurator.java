@@ -1,5 +1,7 @@
 package io.mirrorctl.dlm.zookeeper;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import io.mirrorctl.dlm.store.StoreException;
 import java.io.IOException;
 import java.time.Duration;
@@ -9,6 +11,7 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.function.Consumer;
+import org.apache.curator.framework.AuthInfo;
 import org.apache.curator.framework.CuratorFramework;
 import org.apache.curator.framework.CuratorFrameworkFactory;
 import org.apache.curator.retry.RetryUntilElapsed;
@@ -44,7 +47,7 @@ final class SingleSessionCurator implements ZooKeeperSessionHandle {
   private boolean sessionEnded;
   private boolean closing;
 
-  SingleSessionCurator(ZooKeeperOptions options, ZKClientConfig config, byte[] credentials) {
+  SingleSessionCurator(ZooKeeperOptions options, ZKClientConfig config, List<String> credentials) {
     this.servers = options.connectString();
     CuratorFrameworkFactory.Builder builder =
         CuratorFrameworkFactory.builder()
@@ -60,8 +63,11 @@ final class SingleSessionCurator implements ZooKeeperSessionHandle {
             .waitForShutdownTimeoutMs(CLOSE_WAIT_MILLIS)
             .zkClientConfig(config)
             .zookeeperFactory(new Factory());
-    if (credentials.length > 0) {
-      builder.authorization("digest", credentials);
+    if (!credentials.isEmpty()) {
+      builder.authorization(
+          credentials.stream()
+              .map(login -> new AuthInfo("digest", login.getBytes(UTF_8)))
+              .toList());
     }
     curator = builder.build();
   }

@@ -31,7 +31,6 @@ import org.apache.zookeeper.data.ACL;
  * thread.
  */
 final class ZooKeeperConnector {
-  private static final byte[] NO_CREDENTIALS = {};
   private static final String JAAS_SECTION = "Client";
 
   /**
@@ -66,7 +65,7 @@ final class ZooKeeperConnector {
   private void run() {
     try {
       ClientVersionCheck.run();
-      byte[] credentials = readCredentials();
+      List<String> credentials = readCredentials();
       ZKClientConfig config = config(options);
       open(new SingleSessionCurator(options, config, credentials), config, credentials);
     } catch (StoreException e) {
@@ -84,7 +83,8 @@ final class ZooKeeperConnector {
     loop.execute(() -> result.completeExceptionally(e));
   }
 
-  private void open(SingleSessionCurator connection, ZKClientConfig config, byte[] credentials)
+  private void open(
+      SingleSessionCurator connection, ZKClientConfig config, List<String> credentials)
       throws StoreException, InterruptedException {
     boolean opened = false;
     try {
@@ -96,7 +96,7 @@ final class ZooKeeperConnector {
       }
       var root = new RootZnode(options.root());
       List<ACL> acl =
-          claimRoot(connection, root, credentials.length > 0 || options.sasl(), diagnosis);
+          claimRoot(connection, root, !credentials.isEmpty() || options.sasl(), diagnosis);
       var store = new ZooKeeperStore(connection, root, _ -> acl, loop);
       BackgroundTasks.onCompletion(store.open(), this::complete);
       opened = true;
@@ -229,27 +229,27 @@ final class ZooKeeperConnector {
     return options.connectString();
   }
 
-  private byte[] readCredentials() throws StoreException {
+  /** Returns the logins. A file has several while the password of a cluster is replaced. */
+  private List<String> readCredentials() throws StoreException {
     if (options.user().isEmpty()) {
-      return NO_CREDENTIALS;
+      return List.of();
     }
     Path file = options.user().get();
-    String line;
+    List<String> lines;
     try {
-      line = SizeLimitedFileIo.readText(file).strip();
+      lines = SizeLimitedFileIo.readText(file).strip().lines().toList();
     } catch (IOException e) {
       throw new StoreException(
           Kind.FILE_UNUSABLE,
           "user file %s cannot be read: %s".formatted(file, describeReadError(e)),
           e);
     }
-    int colon = line.indexOf(':');
-    if (colon < 1 || colon == line.length() - 1 || line.lines().count() != 1) {
+    if (lines.isEmpty() || !lines.stream().allMatch(line -> line.matches("[^:]+:.+"))) {
       throw new StoreException(
           Kind.FILE_UNUSABLE,
           "user file %s: expected one line of the form name:password".formatted(file));
     }
-    return line.getBytes(StandardCharsets.UTF_8);
+    return lines;
   }
 
   static ZKClientConfig config(ZooKeeperOptions options) throws StoreException {

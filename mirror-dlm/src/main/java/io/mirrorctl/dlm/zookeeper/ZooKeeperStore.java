@@ -17,6 +17,7 @@ import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.StorePath;
 import io.mirrorctl.dlm.store.StoreWatch;
 import io.mirrorctl.dlm.store.WatchDepth;
+import java.io.IOException;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
@@ -165,6 +166,21 @@ public final class ZooKeeperStore implements Store {
   @Override
   public StoreCounts counts() {
     return counts;
+  }
+
+  /**
+   * Restricts all entries to the current credentials of this session. This method blocks, and must
+   * not run on the event loop. It is not API.
+   */
+  public void restrictEntries() throws IOException, InterruptedException {
+    try {
+      new RootAccess(session, root.path()).restrict();
+    } catch (KeeperException e) {
+      throw new IOException(
+          "the ACL of %s cannot be changed: %s"
+              .formatted(e.getPath(), EnsembleDiagnosis.describe(e)),
+          e);
+    }
   }
 
   private void count(long commits, long reads, long changes) {

@@ -156,7 +156,7 @@ public enum ProblemCode {
       "Fix the cause on that host, and run `failover ARRAY --resume`."),
   CLUSTER_UNPROTECTED(
       Severity.CRITICAL,
-      Scope.CLUSTER,
+      Scope.NODE,
       null,
       "A cluster that was set up without TLS still serves clients that have no certificate.",
       "Repeat `upgrade` on the hosts that the problem names."),
@@ -330,7 +330,7 @@ public enum ProblemCode {
       "Replace the file with a renewed certificate. New connections fail once it has expired."),
   KEY_EXPOSED(
       Severity.WARNING,
-      Scope.NODE,
+      Scope.CLUSTER,
       null,
       "A host has left the cluster with the cluster's key, or a replacement of that key is unfinished.",
       "Run `setup --new-key` on each host until the key is replaced, or confirm with `setup --erased` that the host was erased."),

@@ -12,6 +12,7 @@ import io.mirrorctl.cli.host.StateDirectory;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.setup.PoolRemounter;
+import io.mirrorctl.cli.setup.UnprotectedClusterCheck;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.net.Endpoint;
@@ -228,7 +229,7 @@ public final class NodeCommand extends DiskSubcommand {
         .filter(pool -> !pool.isServed())
         .forEach(pool -> PoolRemounter.watch(pool.uuid(), Path.of(pool.location()), Env.system()));
     NodeDaemon node = lifecycle.start(config);
-    AttachmentProblemFinder.reportThrough(node);
+    AttachmentProblemFinder.reportThrough(node, UnprotectedClusterCheck.of(config, Env.system()));
     ServerLifecycle.serve(node.readyLine(), console);
     return ExitCode.DONE;
   }

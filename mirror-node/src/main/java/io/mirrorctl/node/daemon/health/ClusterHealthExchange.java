@@ -182,6 +182,7 @@ final class ClusterHealthExchange {
   private @Nullable NodeReport published;
   private PeerReports peerReports = PeerReports.NONE;
   private volatile TurnState turn = TurnState.UNUSED;
+  private volatile KeyRecord keys = KeyRecord.EMPTY;
 
   ClusterHealthExchange(ClusterMembership membership) {
     this.membership = membership;
@@ -201,6 +202,7 @@ final class ClusterHealthExchange {
     if (seen != changesRead) {
       peerReports = new PeerReports(read(store, node.self().number()), membership.offlineNodes());
       turn = TurnState.read(store);
+      keys = KeyRecord.read(store);
       changesRead = seen;
     }
     return peerReports;
@@ -211,6 +213,11 @@ final class ClusterHealthExchange {
     return turn;
   }
 
+  /** Returns the state of the key as of the last exchange. Any thread may call this method. */
+  KeyRecord keys() {
+    return keys;
+  }
+
   private void watch(ClusterNode node, Store store) throws IOException {
     // The commit is refused if another node has created the entry.
     var _ =
@@ -218,7 +225,7 @@ final class ClusterHealthExchange {
             store.commit(
                 List.of(new StoreOp.Create(ROOT_PATH, Bytes.EMPTY, StoreOp.Lifetime.PERSISTENT))),
             OPERATION);
-    for (String path : List.of(ROOT_PATH, OfflineNode.STORE_PATH, TurnState.PATH)) {
+    for (String path : List.of(ROOT_PATH, OfflineNode.STORE_PATH, TurnState.PATH, KeyRecord.PATH)) {
       var _ =
           Await.response(
               store.watch(path, WatchDepth.SUBTREE, _ -> changes.incrementAndGet()), OPERATION);

@@ -590,6 +590,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
     if (!halted) {
       targets.latest().findProblems(name, offlineNodes(), found::add);
       exchange.flatMap(one -> UpgradeHealthCheck.findProblem(one.turn())).ifPresent(found::add);
+      exchange.ifPresent(one -> found.addAll(KeyHealthCheck.findProblems(one.keys())));
     }
     DiskSpaceAndCertExpiryCheck.findProblems(hosts, env.wallClock().instant(), found::add);
     Stream.of(cluster, targets, resources, attachments, pools)
