@@ -2,6 +2,7 @@ package io.mirrorctl.cli.setup;
 
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.block.ShellQuoter;
+import io.mirrorctl.core.pool.ReflinkDefect;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
@@ -9,10 +10,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.Map;
 import java.util.Optional;
-import java.util.regex.Matcher;
-import java.util.regex.Pattern;
 
 /**
  * Finds the properties of a host that endanger its pools. A new pool is refused in an unsafe
@@ -24,13 +22,6 @@ public final class PoolRisks {
 
   /** The first rule for a path wins, so this file sorts before the others. */
   private static final String EXCLUSIONS = "/etc/tmpfiles.d/00-mirrorctl-pools.conf";
-
-  /** The first release of each kernel series that has the fix for CVE-2026-64600. */
-  private static final Map<String, Integer> FIXED_KERNELS = Map.of("6.1", 178, "6.12", 96);
-
-  /** Matches an upstream version. The patch level 0 of many distributions reveals nothing. */
-  private static final Pattern KERNEL =
-      Pattern.compile("(?:^| Debian )(\\d+\\.\\d+)\\.([1-9]\\d{0,3})");
 
   private PoolRisks() {}
 
@@ -158,19 +149,12 @@ public final class PoolRisks {
 
   /** Returns a warning if the running kernel predates a fix that snapshots depend on. */
   static Optional<String> ofKernel(HostSystem host) throws IOException {
-    // Debian 12 has the upstream version only in the second file.
-    for (String name : List.of("osrelease", "version")) {
-      Path file = host.path("/proc/sys/kernel/" + name);
-      Matcher kernel =
-          KERNEL.matcher(Files.isReadable(file) ? String.join("", Files.readAllLines(file)) : "");
-      if (kernel.find()) {
-        return Optional.ofNullable(FIXED_KERNELS.get(kernel.group(1)))
-            .filter(fixed -> Integer.parseInt(kernel.group(2)) < fixed)
-            .map(fixed ->
-                "XFS in Linux %1$s.%2$s can let a write to a volume damage its snapshots (CVE-2026-64600); boot Linux %1$s.%3$s or later before you rely on snapshots"
-                    .formatted(kernel.group(1), kernel.group(2), fixed));
-      }
-    }
-    return Optional.empty();
+    return ReflinkDefect.of(kernelValue(host, "osrelease"), kernelValue(host, "version"))
+        .map(defect -> "this host's pools refuse snapshots, because " + defect);
+  }
+
+  private static String kernelValue(HostSystem host, String name) throws IOException {
+    Path file = host.path("/proc/sys/kernel/" + name);
+    return Files.isReadable(file) ? String.join("", Files.readAllLines(file)) : "";
   }
 }

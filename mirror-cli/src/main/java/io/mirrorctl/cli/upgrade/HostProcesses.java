@@ -2,6 +2,8 @@ package io.mirrorctl.cli.upgrade;
 
 import io.mirrorctl.attach.AttachmentReloader;
 import io.mirrorctl.attach.AttachmentReloader.Supervisor;
+import io.mirrorctl.attach.BlockDeviceBackend;
+import io.mirrorctl.attach.BlockDeviceBackendSelector;
 import io.mirrorctl.attach.SystemdDescriptorStore;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
@@ -14,6 +16,7 @@ import io.mirrorctl.node.daemon.versions.HostServices;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
+import java.util.Optional;
 import java.util.concurrent.FutureTask;
 
 /** The running processes of mirrorctl on this host. */
@@ -26,6 +29,9 @@ interface HostProcesses {
 
   /** Returns whether the devices of the attach service would survive the end of its supervisor. */
   boolean attachmentsSurviveRestart() throws IOException;
+
+  /** Returns why an attachment on this host needs {@code --via nbd}, if it does. */
+  Optional<String> whyNbdMustBeRequested();
 
   /** Begins a reload; see {@link AttachmentReloader#reload}. */
   boolean reload(Supervisor supervisor) throws IOException, InterruptedException;
@@ -66,6 +72,21 @@ interface HostProcesses {
     @Override
     public boolean attachmentsSurviveRestart() throws IOException {
       return SystemdDescriptorStore.holdsAllDevices();
+    }
+
+    @Override
+    public Optional<String> whyNbdMustBeRequested() {
+      Optional<String> reason = refusalOf(Optional.empty());
+      return reason.filter(_ -> refusalOf(Optional.of(BlockDeviceBackend.NBD)).isEmpty());
+    }
+
+    private static Optional<String> refusalOf(Optional<BlockDeviceBackend> requested) {
+      try {
+        var _ = BlockDeviceBackendSelector.select(requested, _ -> {});
+        return Optional.empty();
+      } catch (CommandException e) {
+        return Optional.ofNullable(e.getMessage());
+      }
     }
 
     @Override

@@ -236,6 +236,7 @@ final class HostUpgrade {
       new AccessCheck(processes, notes).check(nodeUnits);
     }
     if (!servers.isEmpty() || !attachments.reloadable().isEmpty()) {
+      new BackendCheck(host, processes).check();
       // A reload does not read these files, so a fault would appear only at the next boot.
       for (SystemdUnit unit : ServiceUnits.all(host)) {
         if (unit.name().startsWith("mirrorctl-attach@") && !unit.isInactive()) {

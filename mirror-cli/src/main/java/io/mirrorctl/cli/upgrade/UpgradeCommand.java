@@ -96,8 +96,8 @@ public final class UpgradeCommand extends Subcommand {
   @Option(
       names = "--check",
       description =
-          "Only check that this program, which need not be installed, would not refuse a server,"
-              + " an initiator or an array for its lack of authentication or fencing.")
+          "Only check that this program, which need not be installed, would refuse no server,"
+              + " initiator, array or attachment that release 0.6 accepts.")
   private boolean check;
 
   @Mixin private DryRunOption dryRun;
@@ -145,7 +145,7 @@ public final class UpgradeCommand extends Subcommand {
     List<NodeUnit> nodeUnits = NodeUnit.find(host, root());
     if (check) {
       checkAccess(nodeUnits, notes);
-      String result = "This version would refuse no service for lack of authentication or fencing.";
+      String result = "This version would refuse nothing that release 0.6 accepts on this host.";
       console.print(CommandOutputReport.builder().data("done", result).line(result).build());
       return ExitCode.DONE;
     }
@@ -203,6 +203,7 @@ public final class UpgradeCommand extends Subcommand {
         }
       }
       new AccessCheck(processes, notes).check(nodes);
+      new BackendCheck(host, processes).check();
     }
   }
 

@@ -65,6 +65,7 @@ final class SimulatedServices implements HostProcesses {
   boolean storesDescriptors = true;
   boolean nodeResponds = true;
   boolean verifiesReads;
+  Optional<String> nbdDefect = Optional.empty();
 
   /** The node's arrays, each with a finding that covers eight sectors. */
   final Map<String, DamageReport.Kind> findings = new TreeMap<>();
@@ -187,6 +188,11 @@ final class SimulatedServices implements HostProcesses {
   @Override
   public boolean attachmentsSurviveRestart() {
     return storesDescriptors;
+  }
+
+  @Override
+  public Optional<String> whyNbdMustBeRequested() {
+    return nbdDefect;
   }
 
   @Override

@@ -1,6 +1,5 @@
 package io.mirrorctl.cli.upgrade;
 
-import org.junit.jupiter.params.provider.CsvSource;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
@@ -39,6 +38,7 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.json.JsonMapper;
@@ -239,12 +239,34 @@ class UpgradeCommandTest {
         () ->
             List.of(
                 new TargetStatus(
-                    "iqn.target", "single", false, Optional.empty(), List.of(), List.of(),
-                    List.of(new TargetStatus.Allowed("iqn.host", chap)), List.of()));
+                    "iqn.target",
+                    "single",
+                    false,
+                    Optional.empty(),
+                    List.of(),
+                    List.of(),
+                    List.of(new TargetStatus.Allowed("iqn.host", chap)),
+                    List.of()));
 
     assertThat(upgrade(status, "--check")).isEmpty();
     assertThat(upgrade(status, "").isEmpty()).isEqualTo(status != 0);
     assertThat((out + err).contains("MIRRORCTL_INSECURE=iscsi")).isEqualTo(status != 0);
+  }
+
+  @Test
+  void anAttachmentThatFallsBackToAnUnsafeNbdClientMustRequestIt() throws IOException {
+    Unit attach = services.add("mirrorctl-attach@db", ServiceKind.ATTACH_SUPERVISOR, "attach db");
+    attach.environmentFile = "/etc/attach-db.env";
+    services.host.write(attach.environmentFile, "# --via\nOPTIONS=--at /data\n");
+    assertThat(upgrade(0, "--check")).isEmpty();
+
+    services.nbdDefect = Optional.of("use --via nbd");
+    assertThat(upgrade(2, "--check")).isEmpty();
+    assertThat(upgrade(2, "")).isEmpty();
+    assertThat(out + err).contains("OPTIONS in /etc/attach-db.env");
+
+    services.host.write(attach.environmentFile, "OPTIONS=--at /data --via nbd\n");
+    assertThat(upgrade(0, "")).contains("restart mirrorctl@node");
   }
 
   @Test
