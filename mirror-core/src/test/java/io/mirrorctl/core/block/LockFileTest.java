@@ -25,13 +25,9 @@ class LockFileTest {
   }
 
   @Test
-  void theLockFileHasTheRequestedPermissionsAndRemainsAfterClose() throws Exception {
+  void theLockFileIsPrivateAndRemainsAfterClose() throws Exception {
     Path file = directory.resolve("state");
-    LockFile.tryAcquire(
-            file,
-            PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rw-------")))
-        .orElseThrow()
-        .close();
+    LockFile.tryAcquire(file).orElseThrow().close();
     assertThat(file).doesNotExist();
     assertThat(Files.getPosixFilePermissions(directory.resolve("state.lock")))
         .isEqualTo(PosixFilePermissions.fromString("rw-------"));
