@@ -218,7 +218,15 @@ class CombinedChecksumsIT {
               NodeConfig.of(ClusterConfig.of("c", "n1", ensemble))
                   .withVolumes(VolumeConfig.of(pool)),
               Env.system())) {
-        try (NodeProcess earlier = start(old, "n2", "--cluster=c", "--zookeeper", ensemble)) {
+        try (NodeProcess earlier =
+            start(
+                old,
+                "n2",
+                "--cluster=c",
+                "--zookeeper",
+                ensemble,
+                "--zookeeper-user",
+                zookeeper.userFile())) {
           var _ = node.execute(VolumeChange.Create.of("m", SIZE).withPools("a"));
           assertThat(labelVersion(members("m", files).getFirst())).isEqualTo(1);
           assertThatThrownBy(() -> node.execute(CONVERT)).hasMessageContainingAll("n2", "n1:a");

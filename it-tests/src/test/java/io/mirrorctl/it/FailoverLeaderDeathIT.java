@@ -103,7 +103,9 @@ class FailoverLeaderDeathIT {
       };
       UUID array = null;
       for (String name : List.of("a", "b", "c")) {
-        var config = NodeConfig.of(ClusterConfig.of("test", name, ensemble.connectString()));
+        var config =
+            NodeConfig.of(
+                ClusterConfig.of("test", name, ensemble.connectString()).withoutFencing());
         MirrorNode node = closer.register(MirrorNode.start(config));
         if (array == null) {
           for (String disk : disks) {

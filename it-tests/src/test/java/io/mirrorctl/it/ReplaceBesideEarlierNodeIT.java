@@ -42,7 +42,7 @@ class ReplaceBesideEarlierNodeIT {
     return Files.write(directory.resolve(name), new byte[16 << 20]).toString();
   }
 
-  private NodeProcess startEarlier(String zookeeper) throws IOException {
+  private NodeProcess startEarlier(EmbeddedZooKeeper zookeeper) throws IOException {
     List<String> command = new ArrayList<>(List.of("env", "XDG_STATE_HOME=" + directory));
     command.addAll(
         ReleasedProgram.of(ReleasedProgram.FOURTH)
@@ -50,7 +50,8 @@ class ReplaceBesideEarlierNodeIT {
                 "node",
                 "--name=n2",
                 "--cluster=c",
-                "--zookeeper=" + zookeeper,
+                "--zookeeper=" + zookeeper.connectString(),
+                "--zookeeper-user=" + zookeeper.userFile(),
                 "--socket=" + directory.resolve("n2.sock")));
     return NodeProcess.ofCommand(directory.resolve("n2.log"), command);
   }
@@ -81,8 +82,9 @@ class ReplaceBesideEarlierNodeIT {
     try (EmbeddedZooKeeper zookeeper = SharedArrayNodes.zookeeper(directory.resolve("zk"));
         MirrorNode node =
             MirrorNode.start(
-                NodeConfig.of(ClusterConfig.of("c", "n1", zookeeper.connectString())));
-        NodeProcess earlier = startEarlier(zookeeper.connectString())) {
+                NodeConfig.of(
+                    ClusterConfig.of("c", "n1", zookeeper.connectString()).withoutFencing()));
+        NodeProcess earlier = startEarlier(zookeeper)) {
       write(node.create(NewArray.of("vol", a, b).withChecksums(Checksums.Verify.CACHED)));
       var _ = node.awaitInSync("vol", TestTimeout.AFTER);
       node.stop("vol");

@@ -331,6 +331,7 @@ class ServeDiskIT {
             "--cluster=c",
             "--name=old",
             "--zookeeper=" + node.ready().fields().get("zookeeper"),
+            "--zookeeper-user=" + directory.resolve("zk/mirrorctl-zookeeper.user"),
             "--socket=" + directory.resolve("old.sock"),
             "--assemble=m=%s,%s".formatted(disks.getFirst().url(), disks.getLast().url()));
     try (var _ = NodeProcess.ofCommand(directory.resolve("old.log"), command);

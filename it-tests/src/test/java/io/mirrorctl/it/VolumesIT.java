@@ -217,7 +217,15 @@ class VolumesIT {
                             new PoolConfig("a", pool, "nbd+unix:///?socket=" + socket))))) {
       test.run(
           node,
-          () -> startReleased(old, "n2", "--cluster=c", "--zookeeper", zookeeper.connectString()));
+          () ->
+              startReleased(
+                  old,
+                  "n2",
+                  "--cluster=c",
+                  "--zookeeper",
+                  zookeeper.connectString(),
+                  "--zookeeper-user",
+                  zookeeper.userFile()));
     }
   }
 }

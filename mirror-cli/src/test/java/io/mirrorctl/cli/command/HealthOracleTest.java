@@ -1,5 +1,6 @@
 package io.mirrorctl.cli.command;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
@@ -31,6 +32,7 @@ import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayDeque;
@@ -343,9 +345,11 @@ class HealthOracleTest {
     node.succeed("target", "create", TARGET, "--mode", "active-standby");
     node.succeed("target", "map", TARGET, "m");
     node.node().close();
-    ZKUtil.deleteRecursive(
-        closeAfterTest(new ZooKeeper(zookeeper, 30_000, _ -> {})),
-        ClusterConfig.root("c") + "/luns");
+    ZooKeeper client = closeAfterTest(new ZooKeeper(zookeeper, 30_000, _ -> {}));
+    client.addAuthInfo(
+        "digest",
+        Files.readString(directory.resolve("zk/mirrorctl-zookeeper.user")).strip().getBytes(UTF_8));
+    ZKUtil.deleteRecursive(client, ClusterConfig.root("c") + "/luns");
 
     node = head(zookeeper, "n1", disks);
     node.applyRemedy(ProblemCode.LUN_UNAVAILABLE, "lost its reservations");

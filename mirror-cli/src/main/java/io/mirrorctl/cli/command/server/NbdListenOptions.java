@@ -7,8 +7,6 @@ import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.InheritedSocket;
 import io.mirrorctl.node.daemon.Insecure;
 import java.io.IOException;
-import java.net.InetAddress;
-import java.net.UnknownHostException;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
@@ -149,14 +147,5 @@ final class NbdListenOptions {
       case ALLOW -> "replace --tls allow with --tls-ca and the clients' authority";
       case REQUIRE -> "specify the clients' authority with --tls-ca";
     };
-  }
-
-  /** Returns whether another host can connect to the given host name or address. */
-  static boolean isRemotelyReachable(String host) {
-    try {
-      return !InetAddress.getByName(host).isLoopbackAddress();
-    } catch (UnknownHostException e) {
-      return false; // Listening on an unknown host will fail later with a better message.
-    }
   }
 }

@@ -35,7 +35,6 @@ import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicReference;
 import org.apache.zookeeper.CreateMode;
-import org.apache.zookeeper.ZooKeeper;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Tag;
@@ -238,7 +237,7 @@ class DeleteInUseTest {
     String request = requests + "/99.paused";
     byte[] volume = (MdUuid.parse(serving.detail("db").uuid()) + " db").getBytes(UTF_8);
     // This session plays a node that pauses after its request, and then dies.
-    var paused = new ZooKeeper(hosts.zookeeper().connectString(), 30_000, _ -> {});
+    var paused = hosts.client();
     try {
       paused.create(request, volume, paused.getACL(requests, null), CreateMode.EPHEMERAL);
       eventually(() ->

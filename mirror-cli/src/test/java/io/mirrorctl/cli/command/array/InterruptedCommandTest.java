@@ -16,7 +16,6 @@ import java.io.IOException;
 import java.nio.file.Path;
 import java.util.Arrays;
 import java.util.concurrent.CompletableFuture;
-import org.apache.zookeeper.ZooKeeper;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Tag;
@@ -70,7 +69,7 @@ class InterruptedCommandTest {
   void aCommandFindsAPoolOfWhichItsNodeHasNotHeardYet() throws Exception {
     proxy.hold();
     String record = Iterables.find(hosts.entries(), path -> path.endsWith("/pools/node-h2"));
-    var client = new ZooKeeper(hosts.zookeeper().connectString(), 30_000, _ -> {});
+    var client = hosts.client();
     try {
       String text = new String(client.getData(record, false, null), UTF_8);
       var _ = client.setData(record, text.replace("pool p ", "pool r ").getBytes(UTF_8), -1);

@@ -8,7 +8,6 @@ import io.mirrorctl.core.format.MdUuid;
 import java.nio.file.Path;
 import java.util.UUID;
 import org.apache.zookeeper.CreateMode;
-import org.apache.zookeeper.ZooKeeper;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
@@ -34,7 +33,7 @@ class RestoredDeletionTest {
               .filter(one -> one.endsWith("/remembered/db"))
               .findAny()
               .orElseThrow();
-      var client = new ZooKeeper(hosts.zookeeper().connectString(), 30_000, _ -> {});
+      var client = hosts.client();
       try {
         byte[] backup = client.getData(path, false, null);
         var acl = client.getACL(path, null);

@@ -1,5 +1,6 @@
 package io.mirrorctl.cli.command.array;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.awaitility.Awaitility.await;
 
@@ -153,9 +154,16 @@ final class VolumeHosts implements AutoCloseable {
     }
   }
 
+  /** Opens a ZooKeeper session that may change the cluster's entries. The caller closes it. */
+  ZooKeeper client() throws IOException {
+    var client = new ZooKeeper(zookeeper().connectString(), 30_000, _ -> {});
+    client.addAuthInfo("digest", Files.readString(zookeeper().userFile()).strip().getBytes(UTF_8));
+    return client;
+  }
+
   /** Returns the paths of all ZooKeeper entries. */
   List<String> entries() throws Exception {
-    var client = new ZooKeeper(zookeeper().connectString(), 30_000, _ -> {});
+    var client = client();
     try {
       // Unlike listSubTreeBFS, this tolerates entries that a running node deletes meanwhile.
       List<String> paths = new ArrayList<>();
