@@ -19,7 +19,7 @@ upgrade_opt_out() {
   printf '%s\n' 'name: n1' 'cluster: lab' 'zookeeper: 127.0.0.1:2181' 'nbd: 192.0.2.1:10809' 'iscsi: 192.0.2.1' \
     >"$work/h1/etc/mirrorctl/n1.yaml"
   on h1 'systemctl enable --now mirrorctl@n1; mirrorctl create vol /dev/sdb /dev/sdc --size 32M --start'
-  on h1 "mirrorctl target add $target; mirrorctl target map $target vol; mirrorctl target allow $target iqn.2026-01.example:host"
+  on h1 "mirrorctl target create $target; mirrorctl target map $target vol; mirrorctl target allow $target iqn.2026-01.example:host"
   cp "$package" "$work/h1/root/new.deb"
 
   step "the package refuses each setting"

@@ -47,7 +47,8 @@ final class InsecureOption {
         .omitEmptyStrings()
         .split(System.getenv().getOrDefault(VARIABLE, ""))
         .forEach(name -> all.add(parse(name)));
-    if (PlainListeners.cover(HostSystem.local(), values("--nbd"), values("--allow"))) {
+    if (!isGiven("--tls-ca")
+        && PlainListeners.cover(HostSystem.local(), values("--nbd"), values("--allow"))) {
       all.add(Insecure.NBD);
     }
     return Sets.immutableEnumSet(all);
@@ -61,6 +62,10 @@ final class InsecureOption {
             new ParameterException(
                 requireNonNull(command).commandLine(),
                 "%s may list only nbd, iscsi and zookeeper, not %s".formatted(VARIABLE, name)));
+  }
+
+  private boolean isGiven(String name) {
+    return requireNonNull(command).commandLine().getParseResult().hasMatchedOption(name);
   }
 
   private List<String> values(String name) {
