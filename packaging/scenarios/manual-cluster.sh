@@ -75,7 +75,7 @@ check_volumes() {
 # guest_io read|write PATTERN [SED-SCRIPT]: starts the guest of the page without running it, and reads or writes its disk.
 guest_io() {
   local qemu output
-  qemu=$(manual_block iscsi.md 'qemu-system' | sed -e "${3:-}")
+  qemu=$(manual_block iscsi.md 'qemu-system' | sed -e "s|=/etc/|=$work/h1/etc/|" -e "${3:-}")
   output=$(printf 'qemu-io ide0-hd0 "%s -P %s 0 1M"\nqemu-io ide0-hd0 flush\nquit\n' "$1" "$2" |
     timeout 120 ip netns exec "$prefix-h3" bash -c "$qemu -S -nodefaults -display none -monitor stdio" 2>&1) || true
   [[ $output == *' 1048576/1048576 bytes'* && $output != *failed* ]] || { echo "$output" && false; }
@@ -112,11 +112,9 @@ through() {
   echo "s/10.0.0.9/$1/; s/:disks/:shared/; s/$iqn:vm1/iqn.1993-08.org.debian:01:host1/"
 }
 
-# with_chap ADDRESS: does the same with the page's options for CHAP.
-with_chap() {
-  local options
-  options=$(manual_block iscsi.md 'password-secret' | tr -d '\\\n')
-  echo "s|-iscsi [^ ]*|${options//\/etc/$work/h1/etc}|; $(through "$1")"
+# Gives the guest the secret of the initiator host1.
+save_secret() {
+  on h1 "mirrorctl target secret $iqn:shared iqn.1993-08.org.debian:01:host1 | tr -d '\\n' >/etc/mirrorctl/vm1.secret"
 }
 
 has_master() {
@@ -135,6 +133,7 @@ check_two_nodes() {
     } | sed "s/\.0\.7/.0.$((6 + ${host#h}))/; s/\.0\.1:/.0.${host#h}:/" | add_settings $host
   done
   type_manual h1 iscsi.md 'shared vol' "$as_lun"
+  save_secret
   await "the first path" guest_io write 2 "$(through 10.0.0.7)"
   await "the second path" guest_io read 2 "$(through 10.0.0.8)"
   await "the interlink" on h1 'mirrorctl ha status | grep -E "Interlink *: up"'
@@ -149,12 +148,14 @@ check_two_nodes() {
     prints '^mirrorctl_.*array="vol"' http_get h3 "$address" /metrics >/dev/null
   done
 
-  step "CHAP"
-  type_manual h1 iscsi.md '--chap-secret-file'
-  cp -p "$work/h1/etc/mirrorctl/host1.secret" "$work/h2/etc/mirrorctl/"
+  step "only the current CHAP secret is accepted"
+  on h1 "mirrorctl target secret $iqn:shared iqn.1993-08.org.debian:01:host1 --new" >/dev/null
   for address in 10.0.0.7 10.0.0.8; do
-    await "a login with CHAP" guest_io read 2 "$(with_chap $address)"
-    ! guest_io read 2 "$(through $address)" || fail "$address needs no CHAP"
+    ! guest_io read 2 "$(through $address)" || fail "$address accepts the former secret"
+  done
+  save_secret
+  for address in 10.0.0.7 10.0.0.8; do
+    await "a login with the new secret" guest_io read 2 "$(through $address)"
   done
 }
 

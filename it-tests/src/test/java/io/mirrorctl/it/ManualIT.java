@@ -234,16 +234,10 @@ class ManualIT {
                 + " --coherent --assemble vol=a,b > n1.log 2>&1 &",
             "ready n1.log",
             Manual.block("iscsi.md", "shared vol"),
-            Manual.block("iscsi.md", "--chap-secret-file"),
-            listDisks(
-                guest
-                    .replace(":disks/", ":shared/")
-                    .replace(
-                        "-iscsi initiator-name=%svm1".formatted(iqn),
-                        Manual.block("iscsi.md", "password-secret").strip())),
+            "secret=$(mirrorctl target secret %sshared iqn.1993-08.org.debian:01:host1)"
+                .formatted(iqn),
             "iscsi-inq -i iqn.1993-08.org.debian:01:host1"
-                + " iscsi://host1%%$(cat /etc/mirrorctl/host1.secret)@10.0.0.9/%sshared/0"
-                    .formatted(iqn),
+                + " iscsi://mirrorctl%%$secret@10.0.0.9/%sshared/0".formatted(iqn),
             "mirrorctl target unmap %sshared 0".formatted(iqn),
             Manual.block("iscsi.md", "disks vol"),
             listDisks(guest),
@@ -251,7 +245,12 @@ class ManualIT {
 
     assertThat(printed)
         .containsSubsequence(
-            "vol is LUN 0", "ide0-hd0", "Vendor:MIRRORCT", "vol is LUN 0", "ide0-hd0", "[2/2] [UU]")
+            "vol is LUN 0",
+            "CHAP secret",
+            "Vendor:MIRRORCT",
+            "vol is LUN 0",
+            "ide0-hd0",
+            "[2/2] [UU]")
         .containsPattern("n1 .* up");
   }
 

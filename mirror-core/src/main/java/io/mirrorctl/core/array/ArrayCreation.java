@@ -13,7 +13,7 @@ import io.mirrorctl.core.array.internal.metadata.BitmapSlotInitializer;
 import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
 import io.mirrorctl.core.array.internal.ownership.InUseDiskGuard;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.FileDevice;
+import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
@@ -611,7 +611,7 @@ public final class ArrayCreation {
    * form an array with missing members.
    */
   public void write() throws IOException {
-    disks.forEach(FileDevice::makePrivate);
+    disks.forEach(PrivateFiles::restrictMember);
     for (int number = 0; number < disks.size(); number++) {
       writeBeforeSuperblock(disks.get(number), layouts.get(number));
     }

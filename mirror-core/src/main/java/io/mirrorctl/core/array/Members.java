@@ -26,7 +26,7 @@ import io.mirrorctl.core.array.internal.membership.ResyncThreadCoordinator;
 import io.mirrorctl.core.array.internal.metadata.DiskIdentityMonitor;
 import io.mirrorctl.core.array.internal.metadata.MemberIdentityCheck;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.FileDevice;
+import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.env.Env;
@@ -531,7 +531,7 @@ public final class Members {
     access.checkWritable();
     checkNotInArray(device);
     diskInitializer.checkOverwritable(device, force);
-    FileDevice.makePrivate(device);
+    PrivateFiles.restrictMember(device);
     var prepared = new AtomicReference<DiskBeingAdded>();
     cluster.exclusively(() -> {
       checkNotInArray(device); // Another node may have added the disk in the meantime.

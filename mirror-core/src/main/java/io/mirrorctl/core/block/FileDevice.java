@@ -193,29 +193,6 @@ public final class FileDevice implements KernelDisk {
     return pathVerifier.space();
   }
 
-  /**
-   * Removes other users' access to a new member, if it is a local regular file. A failure is only
-   * logged, because the owner of the file may have shared it with this user.
-   */
-  public static void makePrivate(BlockDevice member) {
-    if (member instanceof FileDevice device && !device.file.status().isBlockDevice()) {
-      try {
-        int fd = device.beginRequest("chmod", 0, 0, 0);
-        try {
-          PrivateFiles.restrict(Path.of("/proc/self/fd/" + fd));
-        } finally {
-          device.descriptor.leave();
-        }
-      } catch (IOException _) {
-        System.getLogger(FileDevice.class.getName())
-            .log(
-                System.Logger.Level.WARNING,
-                "other users may be able to read {0}, because its mode cannot be changed; its owner should run chmod go= on it",
-                device.name);
-      }
-    }
-  }
-
   /** Returns whether I/O bypasses the page cache. */
   public boolean direct() {
     return file.direct();

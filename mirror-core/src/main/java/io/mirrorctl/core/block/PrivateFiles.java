@@ -3,6 +3,7 @@ package io.mirrorctl.core.block;
 import com.google.common.collect.ImmutableSet;
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
 import java.io.IOException;
+import java.lang.System.Logger.Level;
 import java.net.UnixDomainSocketAddress;
 import java.nio.channels.FileChannel;
 import java.nio.channels.ServerSocketChannel;
@@ -21,6 +22,7 @@ import java.util.Set;
  * file or directory that already exists keeps its mode.
  */
 public final class PrivateFiles {
+  private static final System.Logger LOG = System.getLogger(PrivateFiles.class.getName());
 
   private static final FileAttribute<Set<PosixFilePermission>> FILE =
       PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rw-------"));
@@ -76,11 +78,31 @@ public final class PrivateFiles {
     }
   }
 
-  /** Removes the access of the group and of other users from a file. */
-  static void restrict(Path file) throws IOException {
-    Set<PosixFilePermission> mode = new HashSet<>(Files.getPosixFilePermissions(file));
-    if (mode.retainAll(DIRECTORY.value())) {
-      Files.setPosixFilePermissions(file, mode);
+  /** Calls {@link #restrictMember(Path)} if a new member is a local disk. */
+  public static void restrictMember(BlockDevice member) {
+    if (member instanceof FileDevice) {
+      restrictMember(Path.of(member.name()));
+    }
+  }
+
+  /**
+   * Removes the access of the group and of other users to a member, if it is a regular file. A
+   * failure is only logged, because the owner of the file may have shared it with this user.
+   */
+  public static void restrictMember(Path member) {
+    if (!Files.isRegularFile(member)) {
+      return;
+    }
+    try {
+      Set<PosixFilePermission> mode = new HashSet<>(Files.getPosixFilePermissions(member));
+      if (mode.retainAll(DIRECTORY.value())) {
+        Files.setPosixFilePermissions(member, mode);
+      }
+    } catch (IOException _) {
+      LOG.log(
+          Level.WARNING,
+          "other users may be able to read {0}, because its mode cannot be changed; its owner should run chmod go= on it",
+          member);
     }
   }
 }

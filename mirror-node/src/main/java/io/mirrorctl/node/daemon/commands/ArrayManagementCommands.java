@@ -6,12 +6,13 @@ import io.mirrorctl.core.array.Growth;
 import io.mirrorctl.core.array.RefusedByPeerException;
 import io.mirrorctl.core.array.SearchTime;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.FileDevice;
+import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.content.DiskContentSize;
 import io.mirrorctl.core.readd.DiskRemedy;
 import io.mirrorctl.dlm.cluster.ClusterArray;
+import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -23,6 +24,7 @@ import io.mirrorctl.node.daemon.control.ControlServer;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import java.io.IOException;
+import java.nio.file.Path;
 import java.util.Optional;
 import java.util.concurrent.atomic.AtomicReference;
 
@@ -70,10 +72,7 @@ final class ArrayManagementCommands {
         array,
         request.disk(),
         request.force(),
-        disk -> {
-          array.members().add(disk, request.force());
-          FileDevice.makePrivate(disk);
-        },
+        disk -> array.members().add(disk, request.force()),
         (shared, disk) -> shared.add(disk, request.force(), searchTimeout(array, disk, listener)));
   }
 
@@ -166,10 +165,7 @@ final class ArrayManagementCommands {
         array,
         request.with(),
         request.force(),
-        disk -> {
-          array.members().replace(request.disk(), disk, request.force());
-          FileDevice.makePrivate(disk);
-        },
+        disk -> array.members().replace(request.disk(), disk, request.force()),
         (shared, disk) ->
             shared.replace(
                 request.disk(), disk, request.force(), searchTimeout(array, disk, listener)));
@@ -485,6 +481,9 @@ final class ArrayManagementCommands {
     BlockDevice device = arrays.openFor(array, disk, force);
     try {
       consumer.accept(device);
+      if (!NbdUri.hasNbdScheme(disk)) {
+        PrivateFiles.restrictMember(Path.of(disk));
+      }
     } catch (IOException | RuntimeException | Error e) {
       OpenDiskSet.closeAfterFailure(device, e);
       throw e;

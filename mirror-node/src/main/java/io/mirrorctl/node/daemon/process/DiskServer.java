@@ -165,7 +165,7 @@ public final class DiskServer implements Closeable {
               config.anonymousWriters(),
               env.ticker(),
               DRAIN_TIMEOUT);
-      FileDevice.makePrivate(disk); // A remote create or add cannot do this.
+      PrivateFiles.restrictMember(disk); // A remote create or add cannot do this.
       if (exported instanceof SuperblockWatcher watcher) {
         watcher.report();
       }
