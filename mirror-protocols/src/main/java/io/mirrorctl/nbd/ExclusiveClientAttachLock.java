@@ -4,6 +4,8 @@ import java.io.IOException;
 import java.time.Duration;
 import java.util.Optional;
 import java.util.UUID;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Function;
 import java.util.function.Predicate;
 import java.util.random.RandomGenerator;
@@ -21,6 +23,19 @@ public interface ExclusiveClientAttachLock {
    * look for this text to recognize a permanent refusal.
    */
   String PERMANENT_REFUSAL = "detach it with --force, and attach it again";
+
+  /** The refusal of an attachment while an unattached client writes. */
+  String WRITTEN_BY_OTHERS =
+      "an NBD client has written to it and is still connected; disconnect that client first";
+
+  /** Whether a client that is no attachment may write to the array. */
+  enum UnattachedAccess {
+    GRANTED,
+    /** The array is attached, even by a disconnected host, or has failover hosts. */
+    RESERVED,
+    /** The cluster has not decided in time. */
+    UNKNOWN
+  }
 
   /**
    * A host that has an array attached.
@@ -197,6 +212,25 @@ public interface ExclusiveClientAttachLock {
   }
 
   /**
+   * Returns whether a client that is no attachment could write now. This keeps no host from
+   * attaching the array. May be called at any time.
+   */
+  default UnattachedAccess unattachedAccess(Duration timeout) throws InterruptedException {
+    return UnattachedAccess.GRANTED;
+  }
+
+  /**
+   * Works like {@link #unattachedAccess}, but a grant refuses all attachments until {@link
+   * #removeUnattachedWriter} is called.
+   */
+  default UnattachedAccess addUnattachedWriter(Duration timeout) throws InterruptedException {
+    return UnattachedAccess.GRANTED;
+  }
+
+  /** Reverses {@link #addUnattachedWriter}, once the client has no more requests in flight. */
+  default void removeUnattachedWriter() {}
+
+  /**
    * Returns a lock for a device that only this process uses. The lock forgets the last client when
    * the process exits. Other nodes have no record of the last client, so the device must be
    * detached before another node takes over.
@@ -216,6 +250,8 @@ public interface ExclusiveClientAttachLock {
    */
   static ExclusiveClientAttachLock processLocal(Claim initial, Predicate<Claim> store) {
     return new ExclusiveClientAttachLock() {
+      private final ReentrantLock lock = new ReentrantLock();
+      private final AtomicInteger unattachedWriters = new AtomicInteger();
       private volatile Claim last = initial;
 
       @Override
@@ -228,6 +264,18 @@ public interface ExclusiveClientAttachLock {
         if (client.usesFailover()) {
           return Optional.of("this node does not share the array, so it cannot use failover");
         }
+        lock.lock();
+        try {
+          return unattachedWriters.get() > 0
+              ? Optional.of(WRITTEN_BY_OTHERS)
+              : claim(client, reconnecting, exclusionReason);
+        } finally {
+          lock.unlock();
+        }
+      }
+
+      private Optional<String> claim(
+          Client client, boolean reconnecting, Function<Claim, Optional<String>> exclusionReason) {
         // A claim without a holder does not exclude the client, because the lock may simply have
         // forgotten the last holder.
         Optional<String> refusal =
@@ -251,6 +299,30 @@ public interface ExclusiveClientAttachLock {
           last = last.detached();
           boolean _ = store.test(last);
         }
+      }
+
+      @Override
+      public UnattachedAccess unattachedAccess(Duration timeout) {
+        return last.hasActiveHolder() ? UnattachedAccess.RESERVED : UnattachedAccess.GRANTED;
+      }
+
+      @Override
+      public UnattachedAccess addUnattachedWriter(Duration timeout) {
+        lock.lock();
+        try {
+          UnattachedAccess access = unattachedAccess(timeout);
+          if (access == UnattachedAccess.GRANTED) {
+            unattachedWriters.incrementAndGet();
+          }
+          return access;
+        } finally {
+          lock.unlock();
+        }
+      }
+
+      @Override
+      public void removeUnattachedWriter() {
+        unattachedWriters.decrementAndGet();
       }
 
       @Override

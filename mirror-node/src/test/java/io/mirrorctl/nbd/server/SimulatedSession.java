@@ -35,13 +35,16 @@ public final class SimulatedSession implements ExportSession, PeerLiveness {
   }
 
   private final SimulatedNodeProcess node;
-  private final DiskClientIdentity.Attached client;
-  private final SessionId id;
+  private final DiskClientIdentity client;
+  private final String host;
+  private final Optional<SessionId> id;
   private final BooleanSupplier hostResponds;
   private final Runnable onClosed;
   private final CompletableFuture<Boolean> terminated = new CompletableFuture<>();
   private CompletableFuture<Boolean> answered = CompletableFuture.completedFuture(true);
   private Optional<SharedAttachLock.Admission> sharing = Optional.empty();
+  private Optional<UnattachedWriter> unattached = Optional.empty();
+  private boolean readOnly;
   private SessionAdmission admission;
   private Export export;
   private RunningArray array;
@@ -62,9 +65,37 @@ public final class SimulatedSession implements ExportSession, PeerLiveness {
       long number,
       BooleanSupplier hostResponds,
       Runnable onClosed) {
+    this(
+        node,
+        client,
+        client.name(),
+        Optional.of(new SessionId(client.id(), number)),
+        hostResponds,
+        onClosed);
+  }
+
+  /** Creates the session of a client that is no attachment. */
+  public SimulatedSession(SimulatedNodeProcess node) {
+    this(
+        node,
+        new DiskClientIdentity.Unknown(),
+        "an unattached client",
+        Optional.empty(),
+        () -> true,
+        () -> {});
+  }
+
+  private SimulatedSession(
+      SimulatedNodeProcess node,
+      DiskClientIdentity client,
+      String host,
+      Optional<SessionId> id,
+      BooleanSupplier hostResponds,
+      Runnable onClosed) {
     this.node = node;
     this.client = client;
-    this.id = new SessionId(client.id(), number);
+    this.host = host;
+    this.id = id;
     this.hostResponds = hostResponds;
     this.onClosed = onClosed;
   }
@@ -97,7 +128,10 @@ public final class SimulatedSession implements ExportSession, PeerLiveness {
     }
     admission = new SessionAdmission(node.env(), ticker().read(), ADMISSION_TIMEOUT::toNanos, true);
     try {
-      var _ = admission.acquireWriterLock(export);
+      readOnly = admission.isReservedAgainst(export, client);
+      if (!readOnly) {
+        var _ = admission.acquireWriterLock(export);
+      }
       Optional<String> refusal = Optional.ofNullable(admission.admit(export, this));
       admitted = refusal.isEmpty();
       if (!admitted) {
@@ -131,6 +165,10 @@ public final class SimulatedSession implements ExportSession, PeerLiveness {
     var liveness =
         new ClientLivenessCheck(() -> sharing.map(one -> !closed && one.isLive()).orElse(true));
     try {
+      if (readOnly || (unattached.isPresent() && !unattached.get().awaitAdmission())) {
+        close(false);
+        return false;
+      }
       return liveness.run(() -> {
         write.run(export.device());
         return !closed;
@@ -138,6 +176,8 @@ public final class SimulatedSession implements ExportSession, PeerLiveness {
     } catch (IOException e) {
       close(false);
       return false;
+    } catch (InterruptedException e) {
+      throw new AssertionError(e);
     } finally {
       answered.complete(true);
       endIfDrained();
@@ -173,17 +213,27 @@ public final class SimulatedSession implements ExportSession, PeerLiveness {
 
   @Override
   public Optional<SessionId> id() {
-    return Optional.of(id);
+    return id;
   }
 
   @Override
   public String peer() {
-    return client.name();
+    return host;
   }
 
   @Override
   public boolean mayWrite() {
-    return true;
+    return !readOnly;
+  }
+
+  @Override
+  public void restrict(UnattachedWriter writer) {
+    unattached = Optional.of(writer);
+  }
+
+  @Override
+  public boolean isUnattachedWriter() {
+    return unattached.filter(UnattachedWriter::isAdmitted).isPresent();
   }
 
   @Override
@@ -248,7 +298,7 @@ public final class SimulatedSession implements ExportSession, PeerLiveness {
 
   @Override
   public boolean isOnThisHost() {
-    return client.name().equals(node.process().name());
+    return host.equals(node.process().name());
   }
 
   @Override

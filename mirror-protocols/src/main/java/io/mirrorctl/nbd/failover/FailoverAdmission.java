@@ -19,6 +19,11 @@ public interface FailoverAdmission {
    */
   CompletableFuture<Optional<FailoverRecord>> confirm();
 
+  /** Returns whether this node has seen that the array has candidates. Does not block. */
+  default boolean isKnownToBeInUse() {
+    return false;
+  }
+
   /** Returns why a {@linkplain #confirm confirmed} record excludes a client, if it does. */
   static Optional<String> refusal(Optional<FailoverRecord> confirmed, Client client) {
     if (!client.usesFailover()) {

@@ -77,6 +77,10 @@ final class AttachedClient {
     this.attachLock = attachLock;
   }
 
+  ExclusiveClientAttachLock attachLock() {
+    return attachLock;
+  }
+
   /**
    * Returns the permanent refusal for a reconnecting client if another client has attached the
    * export since. The field {@link #holder} is no evidence of that, because this node might have

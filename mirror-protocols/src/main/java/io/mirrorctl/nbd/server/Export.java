@@ -258,6 +258,19 @@ final class Export {
     }
   }
 
+  /** Returns the addresses of the clients that are no attachments, and have written. */
+  List<String> unattachedWriters() {
+    lock.lock();
+    try {
+      return sessions.stream()
+          .filter(ExportSession::isUnattachedWriter)
+          .map(ExportSession::peer)
+          .toList();
+    } finally {
+      lock.unlock();
+    }
+  }
+
   private List<String> writers() {
     return sessions.stream()
         .filter(ExportSession::mayWrite)

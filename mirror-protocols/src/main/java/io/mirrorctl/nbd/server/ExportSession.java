@@ -33,6 +33,12 @@ interface ExportSession {
   /** Makes the session's writes depend on an admission, before it serves any request. */
   void share(SharedAttachLock.Admission admission);
 
+  /** Makes the writes of a client that is no attachment depend on the given right. */
+  void restrict(UnattachedWriter writer);
+
+  /** Returns whether the client is no attachment, and has begun to write. */
+  boolean isUnattachedWriter();
+
   /** Ends the admission of a shared attachment, once all threads have finished. */
   void endSharing();
 

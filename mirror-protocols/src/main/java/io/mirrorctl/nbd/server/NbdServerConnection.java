@@ -179,6 +179,10 @@ final class NbdServerConnection
     if (!opening || export.isReadOnly()) {
       return false;
     }
+    if (admission.isReservedAgainst(export, client)) {
+      LOG.log(Level.INFO, "nbd {0} {1}: {2}", peer, export.name(), UnattachedWriter.RESERVED);
+      return true;
+    }
     return admission.acquireWriterLock(export) == ExportWriteAccessLock.Decision.DENIED;
   }
 

@@ -1,5 +1,7 @@
 package io.mirrorctl.nbd.server;
 
+import static java.util.Objects.requireNonNull;
+
 import com.google.common.base.Ticker;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
@@ -47,6 +49,9 @@ final class NbdTransmissionSession
 
   /** The admission of a shared attachment, or null for any other client. */
   private volatile SharedAttachLock.@Nullable Admission sharing;
+
+  /** The right to write of a client that is no attachment, or null if the client needs none. */
+  private volatile @Nullable UnattachedWriter unattached;
 
   private final ClientLivenessCheck liveness = new ClientLivenessCheck(this::mayBegin);
 
@@ -116,6 +121,36 @@ final class NbdTransmissionSession
   @Override
   public void share(SharedAttachLock.Admission admission) {
     sharing = admission;
+  }
+
+  @Override
+  public void restrict(UnattachedWriter writer) {
+    unattached = writer;
+  }
+
+  @Override
+  public boolean isUnattachedWriter() {
+    UnattachedWriter writer = unattached;
+    return writer != null && writer.isAdmitted();
+  }
+
+  private boolean needsAdmission(Request request) {
+    return unattached != null && request.modifies() && !isUnattachedWriter();
+  }
+
+  /** Waits until an unattached client may write, and returns the error if it may not. */
+  private @Nullable RequestError awaitAdmission() {
+    UnattachedWriter writer = requireNonNull(unattached);
+    try {
+      if (writer.awaitAdmission()) {
+        return null;
+      }
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
+    return writer.isRefused()
+        ? new RequestError(NbdProtocolConstants.EPERM, UnattachedWriter.RESERVED)
+        : RequestError.SHUTDOWN;
   }
 
   @Override
@@ -292,7 +327,7 @@ final class NbdTransmissionSession
 
   @Override
   public boolean start(Request request, Batch batch) {
-    return asyncSubmitter.start(request, batch);
+    return !needsAdmission(request) && asyncSubmitter.start(request, batch);
   }
 
   /**
@@ -309,6 +344,11 @@ final class NbdTransmissionSession
     if (request.fault() != null) {
       memoryShare.release(request.reservedBytes());
       return new NbdRequestResult.Failed(request, request.fault());
+    }
+    RequestError refusal = needsAdmission(request) ? awaitAdmission() : null;
+    if (refusal != null) {
+      discard(request);
+      return new NbdRequestResult.Failed(request, refusal);
     }
     if (dispatcher.isAborted()) {
       discard(request);

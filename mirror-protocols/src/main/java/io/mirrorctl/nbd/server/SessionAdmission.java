@@ -5,6 +5,7 @@ import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import java.io.IOException;
 import java.time.Duration;
+import java.util.List;
 import java.util.Optional;
 import java.util.function.LongSupplier;
 import org.jspecify.annotations.Nullable;
@@ -16,6 +17,11 @@ import org.jspecify.annotations.Nullable;
  * <p>Threading: one call at a time.
  */
 final class SessionAdmission {
+  /**
+   * How long a new client waits to learn whether it may write. Its first write decides otherwise.
+   */
+  private static final Duration ACCESS_TIMEOUT = Duration.ofSeconds(1);
+
   private final Env env;
   private final long arrivalNanos;
   private final LongSupplier maxWaitNanos;
@@ -23,6 +29,8 @@ final class SessionAdmission {
 
   /** The export whose writer lock this connection holds, if any. */
   private @Nullable Export writeLockedExport;
+
+  private Optional<UnattachedWriter> unattached = Optional.empty();
 
   /**
    * Creates the admission of a connection.
@@ -36,6 +44,20 @@ final class SessionAdmission {
     this.arrivalNanos = arrivalNanos;
     this.maxWaitNanos = maxWaitNanos;
     this.needsWriterLock = needsWriterLock;
+  }
+
+  /** Returns whether attachments are known to keep a client that is none from writing. */
+  boolean isReservedAgainst(Export export, DiskClientIdentity client) throws InterruptedException {
+    if (client instanceof DiskClientIdentity.Attached || !isReserved(export)) {
+      return false;
+    }
+    export.awaitDisconnectedSessions(Export.DISCONNECT_TIMEOUT); // A host may have just detached.
+    return isReserved(export);
+  }
+
+  private static boolean isReserved(Export export) throws InterruptedException {
+    return export.attachedClient().attachLock().unattachedAccess(ACCESS_TIMEOUT)
+        == ExclusiveClientAttachLock.UnattachedAccess.RESERVED;
   }
 
   /** Requests the writer lock, without which {@link #admit} refuses a session that may write. */
@@ -63,8 +85,12 @@ final class SessionAdmission {
    * @return the reason for refusing the session, or null if it is admitted
    */
   @Nullable String admit(Export export, ExportSession session) throws InterruptedException {
+    unattached = Optional.empty();
     if (!session.mayWrite()) {
       releaseWriterLock();
+    } else if (needsWriterLock && !(session.client() instanceof DiskClientIdentity.Attached)) {
+      unattached = Optional.of(new UnattachedWriter(export, session));
+      unattached.ifPresent(session::restrict);
     }
     String refusal = register(export, session);
     if (refusal != null) {
@@ -86,6 +112,16 @@ final class SessionAdmission {
     }
     if (session.mayWrite() && needsWriterLock && writeLockedExport == null) {
       return "the cluster cannot currently confirm that the export may be written to; connect again";
+    }
+    // The attach lock would refuse the host too, but could not name the clients.
+    if (session.client() instanceof DiskClientIdentity.Attached
+        && !export.unattachedWriters().isEmpty()) {
+      export.awaitDisconnectedSessions(Export.DISCONNECT_TIMEOUT);
+      List<String> writers = export.unattachedWriters();
+      if (!writers.isEmpty()) {
+        return "%s (%s)"
+            .formatted(ExclusiveClientAttachLock.WRITTEN_BY_OTHERS, String.join(", ", writers));
+      }
     }
     String refusal = export.admit(session, arrivalNanos, maxWaitNanos.getAsLong(), env);
     if (refusal == null && session.client() instanceof DiskClientIdentity.Attached client) {
@@ -132,6 +168,7 @@ final class SessionAdmission {
   void end(Export export, ExportSession session) {
     export.attachedClient().onSessionEnded(session);
     session.endSharing();
+    unattached.ifPresent(UnattachedWriter::end);
     export.onSessionEnded(session);
     releaseWriterLock();
   }

@@ -19,6 +19,7 @@ import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.SharedAttachLock;
 import io.mirrorctl.nbd.failover.FailoverAdmission;
+import io.mirrorctl.nbd.failover.FailoverRecord;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
@@ -49,12 +50,20 @@ import java.util.function.Function;
  * <p>A node that serves shared attachments holds the lock in concurrent read (CR) mode, which
  * blocks EX mode. It converts to PW mode to write the claim of the sharers' group
  * (docs/protocols/shared.md).
+ *
+ * <p>A node whose unattached clients write holds the lock in protected read (PR) mode, which blocks
+ * every change of the claim, also on nodes of earlier releases. It keeps that mode only if the
+ * claim has no active holder and the array has no failover candidates, so it never delays a
+ * reconnection or a takeover. Without such writers, it keeps the mode until an attachment needs the
+ * lock.
  */
 public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLock {
   /** The refusal of a node that can no longer use the array's locks. */
   public static final String LEAVING = "the node is about to leave the array";
 
   private static final String RESOURCE = "attached";
+  private static final String WRITTEN_ELSEWHERE =
+      WRITTEN_BY_OTHERS + " (mirrorctl locks shows its node in mode PR)";
   private static final String NO_ZOOKEEPER = "ZooKeeper does not answer";
   private static final int NAME_BYTES = ValueBlock.BYTES - 3 * Long.BYTES;
   private static final Duration SHARER_WAIT = Duration.ofMillis(250);
@@ -92,6 +101,16 @@ public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLoc
   @GuardedBy("state")
   private boolean retained;
 
+  /** Whether the lock is held in PR mode. Only a thread that holds {@link #state} changes this. */
+  private volatile boolean heldForUnattached;
+
+  @GuardedBy("state")
+  private int unattachedWriters;
+
+  /** Whether another node has waited for the lock since PR mode was granted. */
+  @GuardedBy("state")
+  private boolean blocksAttachment;
+
   /** Creates the lock of an array whose failed writes never take effect later. */
   public ClusterWideAttachmentLock(Lockspace array, FailoverAdmission failover, Env env) {
     this(array, failover, () -> false, env);
@@ -123,9 +142,11 @@ public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLoc
     long deadline = env.ticker().read() + timeout.toNanos();
     Duration left = timeout;
     while (true) {
+      boolean isWritten;
       state.lock();
       try {
-        if (sharers == 0 && !isSharedElsewhere()) {
+        isWritten = !releaseForAttachment();
+        if (!isWritten && sharers == 0 && !isSharedElsewhere()) {
           return acquireOrRelease(client, reconnecting, left, standing, onContention);
         }
       } catch (TimeoutException e) {
@@ -136,8 +157,10 @@ public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLoc
       }
       if (env.ticker().read() - deadline >= 0) {
         return Optional.of(
-            "it is attached with --shared; add that option, or first detach it on the hosts that"
-                + " mirrorctl status lists");
+            isWritten
+                ? WRITTEN_BY_OTHERS
+                : "it is attached with --shared; add that option, or first detach it on the hosts that"
+                    + " mirrorctl status lists");
       }
       env.sleep(RETRY_DELAY.multipliedBy(4));
       left = Duration.ofNanos(Math.max(0, deadline - env.ticker().read()));
@@ -204,10 +227,7 @@ public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLoc
     lastRequest = lock.convert(LockMode.EX);
     LockOutcome outcome = TimedLockWait.outcome(lock, lastRequest, timeout, env);
     if (!(outcome instanceof LockOutcome.Granted(Grant grant))) {
-      return Optional.of(
-          outcome instanceof LockOutcome.Cancelled
-              ? readHolderName() + " has it attached through another node"
-              : LEAVING);
+      return Optional.of(outcome instanceof LockOutcome.Cancelled ? describeOtherNode() : LEAVING);
     }
     Claim before = decodeClaim(grant.value().content());
     // The lease of a replaced failover client has taken the place of the grace period.
@@ -302,8 +322,11 @@ public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLoc
       while (!tryChangeClaim(newSharers, change)) {
         if (env.ticker().read() - deadline >= 0) {
           Claim claim = readClaim().get();
+          if (!claim.hasActiveHolder()) {
+            throw new SharedAttachLock.RefusedException(WRITTEN_ELSEWHERE);
+          }
           throw new SharedAttachLock.RefusedException(
-              claim.hasActiveHolder() && !claim.holder().standsForGroup()
+              !claim.holder().standsForGroup()
                   ? claim.holder().name() + " has it attached exclusively; detach it there first"
                   : "another client is currently being admitted");
         }
@@ -324,6 +347,9 @@ public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLoc
     state.lock();
     try {
       if (contentionCallback.isPresent() || retained) {
+        return false;
+      }
+      if (!releaseForAttachment()) {
         return false;
       }
       Optional<Claim> next = Optional.empty();
@@ -368,8 +394,140 @@ public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLoc
         && claim.holder().name().equals(host.substring(0, Math.min(host.length(), NAME_BYTES)));
   }
 
-  private String readHolderName() throws InterruptedException, ExecutionException {
-    return readClaim().get().holder().name();
+  private String describeOtherNode() throws InterruptedException, ExecutionException {
+    Claim claim = readClaim().get();
+    return claim.hasActiveHolder()
+        ? claim.holder().name() + " has it attached through another node"
+        : WRITTEN_ELSEWHERE;
+  }
+
+  @Override
+  public UnattachedAccess unattachedAccess(Duration timeout) throws InterruptedException {
+    return admitUnattached(0, timeout);
+  }
+
+  @Override
+  public UnattachedAccess addUnattachedWriter(Duration timeout) throws InterruptedException {
+    return admitUnattached(1, timeout);
+  }
+
+  private UnattachedAccess admitUnattached(int newWriters, Duration timeout)
+      throws InterruptedException {
+    long deadline = env.ticker().read() + timeout.toNanos();
+    while (true) {
+      UnattachedAccess access = UnattachedAccess.UNKNOWN;
+      try {
+        boolean mayBeReserved = !heldForUnattached || failover.isKnownToBeInUse();
+        access =
+            mayBeReserved && isReserved(timeout)
+                ? UnattachedAccess.RESERVED
+                : tryAdmitUnattached(newWriters, timeout);
+      } catch (ExecutionException | TimeoutException _) {
+        // The cluster may answer the next attempt.
+      }
+      if (access != UnattachedAccess.UNKNOWN || env.ticker().read() - deadline >= 0) {
+        return access;
+      }
+      env.sleep(RETRY_DELAY);
+    }
+  }
+
+  /** Returns whether the array is reserved, without a request that could delay an attachment. */
+  private boolean isReserved(Duration timeout)
+      throws InterruptedException, ExecutionException, TimeoutException {
+    CompletableFuture<?> ownRelease = CompletableFuture.completedFuture(null);
+    if (state.tryLock()) {
+      try {
+        ownRelease = lastRequest;
+      } finally {
+        state.unlock();
+      }
+    }
+    CompletableFuture<Claim> current =
+        ownRelease.thenCompose(_ -> array.catchUp()).thenCompose(_ -> readClaim());
+    return isReserved(TimedLockWait.within(current, timeout, env), timeout);
+  }
+
+  private boolean isReserved(Claim claim, Duration timeout)
+      throws InterruptedException, ExecutionException, TimeoutException {
+    return claim.hasActiveHolder()
+        || TimedLockWait.within(failover.confirm(), timeout, env)
+            .filter(FailoverRecord::inUse)
+            .isPresent();
+  }
+
+  /** Never waits for another client, because a host may be about to attach the array. */
+  private UnattachedAccess tryAdmitUnattached(int newWriters, Duration timeout)
+      throws InterruptedException, ExecutionException, TimeoutException {
+    if (!state.tryLock()) {
+      return UnattachedAccess.UNKNOWN;
+    }
+    try {
+      if (!heldForUnattached
+          && (sharers > 0
+              || retained
+              || contentionCallback.isPresent()
+              || !holdForUnattached(timeout))) {
+        return UnattachedAccess.UNKNOWN;
+      }
+      unattachedWriters += newWriters;
+      return UnattachedAccess.GRANTED;
+    } finally {
+      state.unlock();
+    }
+  }
+
+  @GuardedBy("state")
+  private boolean holdForUnattached(Duration timeout)
+      throws InterruptedException, ExecutionException, TimeoutException {
+    blocksAttachment = false;
+    lastRequest = lastRequest.thenCompose(_ -> lock.convert(LockRequest.to(LockMode.PR).orBusy()));
+    try {
+      heldForUnattached =
+          TimedLockWait.within(lastRequest, timeout, env)
+                  instanceof LockOutcome.Granted(Grant grant)
+              && !isReserved(decodeClaim(grant.value().content()), timeout);
+      return heldForUnattached;
+    } finally {
+      if (!heldForUnattached) {
+        release(false);
+      }
+    }
+  }
+
+  @Override
+  public void removeUnattachedWriter() {
+    state.lock();
+    try {
+      unattachedWriters--;
+      releaseIfBlocking();
+    } finally {
+      state.unlock();
+    }
+  }
+
+  /** Releases PR mode if another node waits for it, as soon as no write can reach a member. */
+  private void releaseIfBlocking() {
+    state.lock();
+    try {
+      if (blocksAttachment && !releaseForAttachment() && unattachedWriters == 0) {
+        var _ =
+            env.after(
+                RETRY_DELAY.multipliedBy(2), () -> env.ioWhenPossible(this::releaseIfBlocking));
+      }
+    } finally {
+      state.unlock();
+    }
+  }
+
+  /** Releases PR mode, and returns false if unattached clients still need it. */
+  @GuardedBy("state")
+  private boolean releaseForAttachment() {
+    if (heldForUnattached && unattachedWriters == 0 && !isInDoubt()) {
+      heldForUnattached = false;
+      release(false);
+    }
+    return !heldForUnattached;
   }
 
   /**
@@ -382,6 +540,8 @@ public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLoc
     state.lock();
     try {
       holder = contentionCallback;
+      blocksAttachment = true;
+      releaseIfBlocking();
     } finally {
       state.unlock();
     }

@@ -4,6 +4,7 @@ import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.nbd.failover.FailoverAdmission;
+import io.mirrorctl.nbd.failover.FailoverRecord;
 import io.mirrorctl.nbd.failover.FailoverReply;
 import io.mirrorctl.nbd.failover.FailoverRequest;
 import io.mirrorctl.nbd.failover.FailoverService;
@@ -73,11 +74,19 @@ public final class NodeFailover
 
   /** Returns the access to the record that the attach lock of an array needs. */
   public FailoverAdmission admission(UUID array) {
-    return () -> {
-      try {
-        return coordinator().confirm(array);
-      } catch (CommandException e) {
-        return CompletableFuture.failedFuture(e);
+    return new FailoverAdmission() {
+      @Override
+      public CompletableFuture<Optional<FailoverRecord>> confirm() {
+        try {
+          return coordinator().confirm(array);
+        } catch (CommandException e) {
+          return CompletableFuture.failedFuture(e);
+        }
+      }
+
+      @Override
+      public boolean isKnownToBeInUse() {
+        return view(array).filter(view -> view.record().inUse()).isPresent();
       }
     };
   }

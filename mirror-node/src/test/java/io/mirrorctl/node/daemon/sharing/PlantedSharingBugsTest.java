@@ -16,6 +16,7 @@ class PlantedSharingBugsTest {
   private static final String GROUP = "node/daemon/sharing/SharerGroup";
   private static final String LOCK = "node/daemon/arrays/ClusterWideAttachmentLock";
   private static final String EXCLUDED = "writes after a client that excludes it";
+  private static final String UNDER_ATTACHMENT = "an unattached client writes under an attachment";
   private static final String REFUSED = "is refused permanently";
 
   record BugCase(PlantedBug bug, String test, String symptom) {
@@ -168,6 +169,34 @@ class PlantedSharingBugsTest {
               "return isHeldBy",
               "onlyTheLastSharerReleasesTheArray",
               REFUSED),
+          bug(
+              "unattached-mode: another node admits an attachment beside an unattached writer",
+              LOCK,
+              "LockRequest.to(LockMode.PR)",
+              "LockRequest.to(LockMode.NL)",
+              "anUnattachedClientKeepsAttachmentsOutFromItsFirstWriteUntilItDisconnects",
+              UNDER_ATTACHMENT),
+          bug(
+              "unattached-claim: an unattached client writes while an attachment is disconnected",
+              LOCK,
+              "return claim.hasActiveHolder() || Timed",
+              "return Timed",
+              "anUnattachedClientCannotWriteWhileAnAttachmentReconnects",
+              UNDER_ATTACHMENT),
+          bug(
+              "unattached-idle: an unattached client that has not written blocks an attachment",
+              LOCK,
+              "blocksAttachment = true;",
+              "",
+              "anUnattachedClientCannotWriteWhileAnAttachmentReconnects",
+              "it takes too long"),
+          bug(
+              "unattached-doubt: a host attaches while a failed write of an unattached client can reach a disk",
+              LOCK,
+              "unattachedWriters == 0 && !isInDoubt()",
+              "unattachedWriters == 0",
+              "anAttachmentWaitsForTheFailedWriteOfAnUnattachedClient",
+              UNDER_ATTACHMENT),
           bug(
               "queue: a sharer waits behind an exclusive client",
               LOCK,

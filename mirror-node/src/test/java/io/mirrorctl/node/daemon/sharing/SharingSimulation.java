@@ -41,6 +41,8 @@ public final class SharingSimulation implements VolumeClients {
   /** A time within which neither a sharer expires nor a grace period ends. */
   private static final Duration RESERVATION = Duration.ofSeconds(50);
 
+  private static final int UNATTACHED_SLOT = 7;
+
   /** The delays of the writes that pass through one node. */
   static final class Delays {
     /** The time for which a write waits before it starts on the disks. */
@@ -65,6 +67,12 @@ public final class SharingSimulation implements VolumeClients {
 
   /** The hosts that an operator has tried to revoke. */
   private final Set<String> revoking = new HashSet<>();
+
+  /** The sessions of unattached clients that must not write any more. */
+  private final Set<SimulatedSession> excluded = new HashSet<>();
+
+  /** The sessions of unattached clients that have begun to write. */
+  private final List<SimulatedSession> unattachedWriters = new ArrayList<>();
 
   private Duration faultsEnd = Duration.ZERO;
 
@@ -116,6 +124,7 @@ public final class SharingSimulation implements VolumeClients {
     if (cluster.clientWrites().isFenced(session)) {
       return;
     }
+    excluded.addAll(unattachedWriters);
     if (!client.wasAdmitted) {
       // A client that has never written may try again after another one has come and gone.
       client.supersededBy = client.supersededBy.filter(why -> why.contains("revocation"));
@@ -153,6 +162,43 @@ public final class SharingSimulation implements VolumeClients {
       }
       cluster.clientWrites().write(session, device, slot, delay.disk, onEffect);
     });
+  }
+
+  /** Connects a client that is no attachment to a node. */
+  SimulatedSession connectUnattached(int index) {
+    var session = new SimulatedSession(node(index));
+    var refusal =
+        CompletableFuture.supplyAsync(() -> session.open(volume, array), node(index).env().io());
+    await("an unattached client connects", refusal::isDone);
+    check(refusal.join().isEmpty(), "an unattached client is refused");
+    return session;
+  }
+
+  /** Starts a write of an unattached client. The result is whether it is acknowledged. */
+  CompletableFuture<Boolean> writeUnattached(SimulatedSession session) {
+    Runnable onEffect =
+        () ->
+            check(
+                !excluded.contains(session) && clients.stream().noneMatch(this::hasReserved),
+                "an unattached client writes under an attachment");
+    Duration delay = delays.get(session.node().number() - 1).disk;
+    return CompletableFuture.supplyAsync(
+        () ->
+            session.execute(device -> {
+              unattachedWriters.add(session);
+              cluster.clientWrites().write(session, device, UNATTACHED_SLOT, delay, onEffect);
+            }),
+        session.node().env().io());
+  }
+
+  boolean awaitUnattachedWrite(SimulatedSession session) {
+    CompletableFuture<Boolean> write = writeUnattached(session);
+    await("an unattached write ends", write::isDone);
+    return write.join();
+  }
+
+  void disconnect(SimulatedSession session) {
+    session.node().env().io().execute(() -> session.close(false));
   }
 
   private void check(boolean holds, String message) {

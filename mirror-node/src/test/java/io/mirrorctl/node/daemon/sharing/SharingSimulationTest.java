@@ -16,7 +16,9 @@ import io.mirrorctl.node.simulation.SimulatesNodes;
 import io.mirrorctl.tiers.Shard;
 import java.time.Duration;
 import java.util.List;
+import java.util.function.BiConsumer;
 import java.util.function.Consumer;
+import java.util.function.Supplier;
 import java.util.stream.LongStream;
 import org.assertj.core.util.introspection.FieldSupport;
 import org.junit.jupiter.api.Tag;
@@ -177,6 +179,83 @@ class SharingSimulationTest {
         world.awaitWrite(exclusive).end(true);
         world.awaitWrite(one, ofSeconds(10));
       });
+    }
+  }
+
+  /** Runs a scenario with both kinds of attachment, on the first node and on another one. */
+  private static void runWithAttachments(
+      BiConsumer<SharingSimulation, Supplier<SimulatedClient>> scenario) {
+    for (int node : List.of(1, 0)) {
+      run(
+          Math.ceilDiv(RUNS, 4),
+          world -> scenario.accept(world, () -> pinned(world.attachExclusively("h1", node))));
+      run(
+          Math.ceilDiv(RUNS, 4),
+          world -> scenario.accept(world, () -> pinned(world.share("h1", node, IO_TIMEOUT))));
+    }
+  }
+
+  @Test
+  void anUnattachedClientKeepsAttachmentsOutFromItsFirstWriteUntilItDisconnects() {
+    runWithAttachments((world, attach) -> {
+      SimulatedSession writer = world.connectUnattached(0);
+      assertThat(world.awaitUnattachedWrite(writer)).isTrue();
+      SimulatedClient host = attach.get();
+      world.run(ofSeconds(20));
+      assertThat(world.awaitUnattachedWrite(writer)).isTrue();
+      world.disconnect(writer);
+      world.awaitWrite(host, ofSeconds(10));
+    });
+  }
+
+  @Test
+  void anUnattachedClientCannotWriteWhileAnAttachmentReconnects() {
+    runWithAttachments((world, attach) -> {
+      SimulatedSession earlier = world.connectUnattached(0);
+      SimulatedClient host = world.awaitWrite(attach.get(), ofSeconds(5));
+      host.disconnectFor(ofSeconds(10));
+      world.run(ofSeconds(2));
+      assertThat(world.awaitUnattachedWrite(earlier)).isFalse();
+      assertThat(world.connectUnattached(2).mayWrite()).isFalse();
+      world.awaitWrite(host, ofSeconds(12)).end(true);
+      world.run(ofSeconds(2));
+      assertThat(world.awaitUnattachedWrite(world.connectUnattached(2))).isTrue();
+    });
+  }
+
+  @Test
+  void anAttachmentWaitsForTheFailedWriteOfAnUnattachedClient() {
+    runWithAttachments((world, attach) -> {
+      SimulatedSession writer = world.connectUnattached(0);
+      world.cluster.pools().getLast().setReachable(false);
+      world.run(ofSeconds(5));
+      assertThat(world.awaitUnattachedWrite(writer)).isTrue();
+      world.cluster.pools().getFirst().hang();
+      var _ = world.writeUnattached(writer);
+      world.run(ofSeconds(1));
+      world.disconnect(writer);
+      world.run(world.cluster.timing().request());
+      SimulatedClient host = attach.get();
+      world.run(ofSeconds(5));
+      world.cluster.pools().getFirst().heal();
+      world.awaitWrite(host);
+    });
+  }
+
+  @Test
+  void anAttachmentOrAnUnattachedWriterWinsARace() {
+    for (int millis = 0; millis < 60; millis += 5) {
+      Duration lead = Duration.ofMillis(millis);
+      run(
+          Math.ceilDiv(RUNS, 4),
+          world -> {
+            SimulatedSession writer = world.connectUnattached(0);
+            SimulatedClient host = pinned(world.share("h1", 1, IO_TIMEOUT));
+            world.run(lead);
+            boolean hasWritten = world.awaitUnattachedWrite(writer);
+            world.run(ofSeconds(8));
+            assertThat(host.wasAdmitted).as("the attachment is admitted").isNotEqualTo(hasWritten);
+          });
     }
   }
 
