@@ -64,6 +64,12 @@ public record NbdClientTls(
         Path.of(System.getenv().getOrDefault("MIRRORCTL_CLIENT_TLS", ClientTlsPolicy.HOST_FILE)));
   }
 
+  /** Returns the settings for a directory in the layout of QEMU and libnbd. */
+  public static NbdClientTls inDirectory(Path directory) {
+    return trusting(directory.resolve("ca-cert.pem"))
+        .presenting(directory.resolve("client-cert.pem"), directory.resolve("client-key.pem"));
+  }
+
   /** Returns settings that trust only the certificate authorities in the given file. */
   public static NbdClientTls trusting(Path authorities) {
     return new NbdClientTls(Optional.of(authorities), Optional.empty(), Optional.empty(), true);

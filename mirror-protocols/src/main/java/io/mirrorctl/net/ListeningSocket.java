@@ -225,7 +225,7 @@ public final class ListeningSocket implements Closeable {
     while (socket.isOpen()) {
       try {
         SocketChannel accepted = accept();
-        if (isAllowed(accepted)) {
+        if (isAllowed(accepted, allowed)) {
           handler.admit(accepted);
         } else {
           LOG.log(
@@ -253,20 +253,20 @@ public final class ListeningSocket implements Closeable {
     }
   }
 
-  private boolean isAllowed(SocketChannel accepted) throws IOException {
+  static boolean isAllowed(SocketChannel accepted, List<AddressRange> allowed) throws IOException {
     if (allowed.isEmpty() || !(accepted.getRemoteAddress() instanceof InetSocketAddress peer)) {
       return true;
     }
     // A program on this host may connect from any of the host's addresses, and could as well have
     // chosen the one that it connects to.
     InetAddress source = peer.getAddress();
-    return isListed(source)
+    return isListed(source, allowed)
         || (!source.isLoopbackAddress()
-            && isListed(accepted.socket().getLocalAddress())
+            && isListed(accepted.socket().getLocalAddress(), allowed)
             && NetworkInterface.getByInetAddress(source) != null);
   }
 
-  private boolean isListed(InetAddress client) {
+  private static boolean isListed(InetAddress client, List<AddressRange> allowed) {
     return allowed.stream().anyMatch(range -> range.contains(client));
   }
 

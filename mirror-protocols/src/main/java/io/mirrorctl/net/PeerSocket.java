@@ -3,6 +3,7 @@ package io.mirrorctl.net;
 import com.google.common.base.Ticker;
 import java.io.IOException;
 import java.io.InterruptedIOException;
+import java.net.InetAddress;
 import java.net.InetSocketAddress;
 import java.net.SocketAddress;
 import java.net.StandardSocketOptions;
@@ -15,6 +16,7 @@ import java.nio.channels.GatheringByteChannel;
 import java.nio.channels.SelectionKey;
 import java.nio.channels.Selector;
 import java.nio.channels.SocketChannel;
+import java.util.List;
 import java.util.concurrent.TimeUnit;
 import jdk.net.ExtendedSocketOptions;
 import org.jspecify.annotations.Nullable;
@@ -136,6 +138,16 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel, Peer
   @Override
   public boolean isOnThisHost() {
     return local || socket.socket().getInetAddress().equals(socket.socket().getLocalAddress());
+  }
+
+  /** Returns whether a server with the given {@code --allow} list accepts the peer. */
+  public boolean isAllowedBy(List<AddressRange> allowed) throws IOException {
+    return ListeningSocket.isAllowed(socket, allowed);
+  }
+
+  /** Returns the address of a TCP peer. */
+  public InetAddress peerAddress() {
+    return socket.socket().getInetAddress();
   }
 
   /** Returns the peer's TCP port, or -1 if this is a Unix socket. */

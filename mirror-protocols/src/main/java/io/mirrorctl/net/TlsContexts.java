@@ -10,8 +10,10 @@ import java.security.cert.CertificateException;
 import java.security.cert.X509Certificate;
 import java.time.Instant;
 import java.util.Arrays;
+import java.util.Base64;
 import java.util.List;
 import java.util.Optional;
+import java.util.function.Predicate;
 import javax.net.ssl.KeyManager;
 import javax.net.ssl.KeyManagerFactory;
 import javax.net.ssl.SSLContext;
@@ -38,11 +40,26 @@ public final class TlsContexts {
    */
   public static SSLContext server(Path certificates, Path key, Optional<Path> clientAuthority)
       throws IOException {
+    return server(certificates, key, clientAuthority, _ -> false);
+  }
+
+  /**
+   * Creates a context like {@link #server(Path, Path, Optional)}, which also accepts single client
+   * certificates.
+   *
+   * @param isListed returns whether a certificate is valid regardless of its authority
+   */
+  public static SSLContext server(
+      Path certificates,
+      Path key,
+      Optional<Path> clientAuthority,
+      Predicate<X509Certificate> isListed)
+      throws IOException {
     try {
       KeyManager[] identity = keyManagers(certificates, key);
       TrustManager[] trust =
           clientAuthority.isPresent()
-              ? ClientTrust.wrap(trustManagers(clientAuthority.get()))
+              ? ClientTrust.wrap(trustManagers(clientAuthority.get()), isListed)
               : new TrustManager[0];
       return of(identity, trust);
     } catch (GeneralSecurityException e) {
@@ -95,6 +112,28 @@ public final class TlsContexts {
    */
   public static X509Certificate certificate(Path file) throws IOException {
     return PemFileReader.certificates(file).getFirst();
+  }
+
+  /** Returns all certificates in a file, and fails like {@link #certificate}. */
+  public static List<X509Certificate> certificates(Path file) throws IOException {
+    return PemFileReader.certificates(file);
+  }
+
+  /** Returns the certificates of a file in PEM format, without any private key in that file. */
+  public static String certificatesAsPem(Path file) throws IOException {
+    var text = new StringBuilder();
+    try {
+      for (X509Certificate certificate : certificates(file)) {
+        text.append("-----BEGIN CERTIFICATE-----\n")
+            .append(
+                Base64.getMimeEncoder(64, new byte[] {'\n'})
+                    .encodeToString(certificate.getEncoded()))
+            .append("\n-----END CERTIFICATE-----\n");
+      }
+    } catch (CertificateException e) {
+      throw new IOException("cannot encode a certificate of " + file, e);
+    }
+    return text.toString();
   }
 
   /**
@@ -156,14 +195,17 @@ public final class TlsContexts {
   private static final class ClientTrust extends X509ExtendedTrustManager {
     private final X509ExtendedTrustManager delegate;
 
-    private ClientTrust(X509ExtendedTrustManager wrapped) {
+    private final Predicate<X509Certificate> isListed;
+
+    private ClientTrust(X509ExtendedTrustManager wrapped, Predicate<X509Certificate> isListed) {
       this.delegate = wrapped;
+      this.isListed = isListed;
     }
 
     /** Wraps the given trust managers, which perform the actual checks. */
-    static TrustManager[] wrap(TrustManager[] wrapped) {
+    static TrustManager[] wrap(TrustManager[] wrapped, Predicate<X509Certificate> isListed) {
       return Arrays.stream(wrapped)
-          .map(one -> new ClientTrust((X509ExtendedTrustManager) one))
+          .map(one -> new ClientTrust((X509ExtendedTrustManager) one, isListed))
           .toArray(TrustManager[]::new);
     }
 
@@ -175,7 +217,9 @@ public final class TlsContexts {
     @Override
     public void checkClientTrusted(X509Certificate[] chain, String authType, SSLEngine engine)
         throws CertificateException {
-      delegate.checkClientTrusted(chain, authType, engine);
+      if (!isListed.test(chain[0])) {
+        delegate.checkClientTrusted(chain, authType, engine);
+      }
     }
 
     @Override

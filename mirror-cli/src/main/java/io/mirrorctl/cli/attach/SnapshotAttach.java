@@ -28,7 +28,7 @@ final class SnapshotAttach {
           "--force",
           "--mkfs");
   private static final List<String> OPTIONS_OF_CONNECTIONS =
-      List.of("--wait", "--disk-tls-ca", "--disk-tls-cert", "--disk-tls-key");
+      List.of("--wait", "--disk-tls-ca", "--disk-tls-cert", "--disk-tls-key", "--disk-tls-dir");
 
   /** Creates the device for an export. */
   interface Starter {

@@ -20,6 +20,7 @@ import io.mirrorctl.cli.command.array.ReplaceCommand;
 import io.mirrorctl.cli.command.array.RollbackCommand;
 import io.mirrorctl.cli.command.array.SnapshotCommand;
 import io.mirrorctl.cli.command.array.StatusCommand;
+import io.mirrorctl.cli.command.client.ClientCommand;
 import io.mirrorctl.cli.command.cluster.ClusterCommands;
 import io.mirrorctl.cli.command.cluster.NodesCommand;
 import io.mirrorctl.cli.command.cluster.OkToStopCommand;
@@ -97,6 +98,7 @@ public enum CommandGroup {
       ReclaimCommand.class,
       OrderShutdownCommand.class,
       ZooKeeperCommand.class,
+      ClientCommand.class,
       TargetCommand.class,
       HaCommand.class),
   CLUSTER(

@@ -22,6 +22,7 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
+import java.util.UUID;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
@@ -57,6 +58,7 @@ final class Export {
       new Backoff(Duration.ofNanos(50_000), Duration.ofMillis(5));
 
   private final String name;
+  private final Optional<UUID> array;
   private final BlockDevice device;
 
   /** The view of the device for clients that cannot replay their writes. */
@@ -89,6 +91,7 @@ final class Export {
 
   Export(
       String name,
+      Optional<UUID> array,
       BlockDevice device,
       BlockDevice withoutReplay,
       String description,
@@ -104,6 +107,7 @@ final class Export {
     this.sharing = sharing;
     this.writerLock = writerLock;
     this.name = name;
+    this.array = array;
     this.device = device;
     this.withoutReplay = withoutReplay;
     this.description = description;
@@ -112,6 +116,11 @@ final class Export {
 
   String name() {
     return name;
+  }
+
+  /** Returns the UUID of the array, if the device is one. */
+  Optional<UUID> array() {
+    return array;
   }
 
   BlockDevice device() {

@@ -12,11 +12,15 @@ import java.util.Optional;
 final class ExportTestRead {
   private ExportTestRead() {}
 
-  static void handle(NbdServerContext server, OptionDataReader data, NbdOptionReplyWriter replies)
+  static void handle(
+      NbdServerContext server,
+      PeerAccess access,
+      OptionDataReader data,
+      NbdOptionReplyWriter replies)
       throws MalformedOptionException {
     String name = data.string();
     data.requireEnd();
-    Optional<Export> export = server.exports().find(name);
+    Optional<Export> export = access.find(name);
     if (server.fences().isPresent()) {
       replies.error(NbdProtocolConstants.REP_ERR_UNSUP, "this is a disk server, and has no arrays");
     } else if (export.isEmpty()) {

@@ -12,14 +12,23 @@ import io.mirrorctl.nbd.failover.FailoverRequest;
 import io.mirrorctl.nbd.failover.FailoverService;
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.Iterator;
 import java.util.List;
 import java.util.Optional;
+import java.util.function.Predicate;
 
 /** The server side of the option {@code OPT_FAILOVER}. */
 final class FailoverOption {
+  private static final FailoverReply NOT_ALLOWED =
+      new FailoverReply.Refused(
+          FailoverReply.Refusal.UNAVAILABLE,
+          "this client's certificate gives no write access to the array; see mirrorctl client list on a node");
+
   private FailoverOption() {}
 
-  static void handle(NbdServerContext server, ByteBuffer data, NbdOptionReplyWriter replies)
+  static void handle(
+      NbdServerContext server, PeerAccess access, ByteBuffer data, NbdOptionReplyWriter replies)
       throws InterruptedException {
     Optional<FailoverService> service = server.exports().failover();
     if (service.isEmpty()) {
@@ -31,8 +40,7 @@ final class FailoverOption {
         List<FailoverRequest> requests =
             FailoverCodec.decode(UTF_8.decode(data).toString(), FailoverCodec.Requests.class)
                 .requests();
-        List<FailoverReply> results =
-            Await.interruptibly(service.get().execute(requests), "executing failover requests");
+        List<FailoverReply> results = execute(service.get(), access, requests);
         String text = FailoverCodec.encode(new FailoverCodec.Replies(results));
         for (String part : Splitter.fixedLength(NbdProtocolConstants.MAX_STRING).split(text)) {
           replies.failoverPart(part);
@@ -44,5 +52,25 @@ final class FailoverOption {
           NbdProtocolConstants.REP_ERR_INVALID,
           Ascii.truncate(String.valueOf(e.getMessage()), 500, "..."));
     }
+  }
+
+  /** Executes the requests that the peer may make, and refuses each of the others. */
+  private static List<FailoverReply> execute(
+      FailoverService service, PeerAccess access, List<FailoverRequest> requests)
+      throws IOException, InterruptedException {
+    Predicate<FailoverRequest> isAllowed =
+        request ->
+            access.allowsArray(request.array())
+                && (!access.isReadOnly() || request instanceof FailoverRequest.Read);
+    Iterator<FailoverReply> executed =
+        Await.interruptibly(
+                service.execute(requests.stream().filter(isAllowed).toList()),
+                "executing failover requests")
+            .iterator();
+    List<FailoverReply> replies = new ArrayList<>();
+    for (FailoverRequest request : requests) {
+      replies.add(isAllowed.test(request) ? executed.next() : NOT_ALLOWED);
+    }
+    return replies;
   }
 }

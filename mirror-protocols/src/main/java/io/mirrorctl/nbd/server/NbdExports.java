@@ -13,6 +13,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentSkipListMap;
 import java.util.function.BooleanSupplier;
@@ -37,6 +38,8 @@ public final class NbdExports {
   private final ConcurrentSkipListMap<String, Export> byName = new ConcurrentSkipListMap<>();
   private final Map<String, String> refusals = new ConcurrentHashMap<>();
   private final Map<String, Supplier<Optional<String>>> admissionChecks = new ConcurrentHashMap<>();
+  private final Map<String, UUID> arrays = new ConcurrentHashMap<>();
+  private final OutsideClients outsideClients = new OutsideClients();
   private volatile Optional<FailoverService> failover = Optional.empty();
   private volatile Optional<ServedPool> pool = Optional.empty();
 
@@ -61,6 +64,19 @@ public final class NbdExports {
 
   Optional<FailoverService> failover() {
     return failover;
+  }
+
+  /** Returns the clients that may use only some of the exports. */
+  public OutsideClients outsideClients() {
+    return outsideClients;
+  }
+
+  /**
+   * Names the array behind an export, before the export is added. Outside clients can use only such
+   * exports.
+   */
+  public void setArray(String name, UUID array) {
+    arrays.put(name, array);
   }
 
   /** Makes the files of a pool the exports that clients see. */
@@ -159,6 +175,7 @@ public final class NbdExports {
             name,
             new Export(
                 name,
+                Optional.ofNullable(arrays.remove(name)),
                 device,
                 withoutReplay.apply(device),
                 description,

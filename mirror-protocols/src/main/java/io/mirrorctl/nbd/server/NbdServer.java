@@ -166,7 +166,7 @@ public final class NbdServer implements Closeable {
                   + " the risk with NodeConfig.withInsecure(Insecure.NBD)")
               .formatted(refused.get()));
     }
-    ServerTls tls = new ServerTls(config.tls());
+    ServerTls tls = new ServerTls(config.tls(), exports.outsideClients());
     List<ListeningSocket> listeners = ListeningSocket.openAll(config.addresses(), config.allowed());
     Optional<ListeningSocket> local =
         socketDirectory

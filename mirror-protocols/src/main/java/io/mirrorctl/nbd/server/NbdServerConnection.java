@@ -33,6 +33,7 @@ final class NbdServerConnection
   private final Runnable onClosed;
   private final long arrivalNanos;
   private final SessionAdmission admission;
+  private final PeerAccess access;
 
   /**
    * The buffer for received data that has not been parsed yet; null until the first thread starts.
@@ -67,6 +68,7 @@ final class NbdServerConnection
     this.server = server;
     this.refusal = refusal;
     this.onClosed = onClosed;
+    this.access = new PeerAccess(server.exports(), this::disconnect);
     this.arrivalNanos = server.env().ticker().read();
     this.admission =
         new SessionAdmission(
@@ -86,6 +88,17 @@ final class NbdServerConnection
   void abort() {
     closed = true;
     socket.abort();
+  }
+
+  /** Closes the connection in either phase. */
+  private void disconnect(String reason) {
+    NbdTransmissionSession established = session;
+    if (established != null) {
+      established.abort(reason, Level.WARNING);
+    } else {
+      LOG.log(Level.WARNING, "nbd {0}: {1}", peer, reason);
+      abort();
+    }
   }
 
   /** Closes a connection that no thread is serving. */
@@ -110,7 +123,7 @@ final class NbdServerConnection
       ByteBuffer memory = server.buffers().acquire(ConnectionInputBuffer.BUFFER_BYTES);
       inputBuffer = memory;
       var input = new ConnectionInputBuffer(plain, memory);
-      negotiated = new NbdServerHandshake(server, tls, this, plain, input).run();
+      negotiated = new NbdServerHandshake(server, tls, this, access, plain, input).run();
     } catch (ProtocolViolation e) {
       LOG.log(Level.WARNING, "nbd {0}: connection closed: {1}", peer, e.getMessage());
     } catch (IOException e) {
@@ -151,6 +164,9 @@ final class NbdServerConnection
 
   @Override
   public void resetDeadline(boolean pauseEnded) {
+    if (access.isStranger()) {
+      return; // It must authenticate itself before the first deadline.
+    }
     long timeoutNanos = pauseEnded ? server.config().handshakeTimeout().toNanos() : MAX_PAUSE_NANOS;
     deadline = server.env().ticker().read() + timeoutNanos;
   }
@@ -241,6 +257,7 @@ final class NbdServerConnection
 
   private void cleanUp() {
     tls.onClosed(this);
+    access.close();
     admission.releaseWriterLock();
     if (inputBuffer != null) {
       server.buffers().release(inputBuffer);

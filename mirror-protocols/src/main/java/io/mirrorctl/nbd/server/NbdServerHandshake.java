@@ -82,6 +82,7 @@ final class NbdServerHandshake {
   private final NbdServerContext server;
   private final ServerTls tls;
   private final AdmissionControl admission;
+  private final PeerAccess access;
 
   private BlockingByteStream transport;
   private ConnectionInputBuffer input;
@@ -102,11 +103,13 @@ final class NbdServerHandshake {
       NbdServerContext server,
       ServerTls tls,
       AdmissionControl admission,
+      PeerAccess access,
       BlockingByteStream transport,
       ConnectionInputBuffer input) {
     this.server = server;
     this.tls = tls;
     this.admission = admission;
+    this.access = access;
     this.transport = transport;
     this.input = input;
   }
@@ -118,6 +121,7 @@ final class NbdServerHandshake {
    * @throws ProtocolViolation if the peer does not speak NBD or must be rejected
    */
   boolean run() throws IOException, InterruptedException {
+    access.checkAddress(transport.socket());
     greet();
     while (true) {
       if (!input.await(1)) {
@@ -186,7 +190,8 @@ final class NbdServerHandshake {
   private Step handleOption(int option, int length) throws IOException, InterruptedException {
     var replies = new NbdOptionReplyWriter(option);
     // One failover option carries the heartbeats for all arrays of a host.
-    if (length > MAX_OPTION_BYTES && option != NbdProtocolConstants.OPT_FAILOVER) {
+    if (length > MAX_OPTION_BYTES
+        && (option != NbdProtocolConstants.OPT_FAILOVER || access.isStranger())) {
       input.skip(length);
       replies.error(
           NbdProtocolConstants.REP_ERR_TOO_BIG,
@@ -204,6 +209,12 @@ final class NbdServerHandshake {
       return sendReplies(
           replies.error(
               NbdProtocolConstants.REP_ERR_TLS_REQD, "this server accepts only TLS connections"));
+    }
+    if (!access.allowsOption(option)) {
+      return sendReplies(
+          replies.error(
+              NbdProtocolConstants.REP_ERR_UNSUP,
+              "option %d is not available to outside clients".formatted(option)));
     }
     try {
       switch (option) {
@@ -251,12 +262,15 @@ final class NbdServerHandshake {
         case NbdProtocolConstants.OPT_ATTACH -> handleAttach(false, data, replies);
         case NbdProtocolConstants.OPT_ATTACH_SHARED -> handleAttach(true, data, replies);
         case NbdProtocolConstants.OPT_SHARING_TERMS ->
-            SharingOptions.handleTerms(server, data, replies);
-        case NbdProtocolConstants.OPT_REVOKE -> SharingOptions.handleRevoke(server, data, replies);
+            SharingOptions.handleTerms(server, access, data, replies);
+        case NbdProtocolConstants.OPT_REVOKE ->
+            SharingOptions.handleRevoke(server, access, data, replies);
         case NbdProtocolConstants.OPT_OTHER_NODES -> handleOtherNodes(data, replies);
-        case NbdProtocolConstants.OPT_FAILOVER -> FailoverOption.handle(server, bytes, replies);
+        case NbdProtocolConstants.OPT_FAILOVER ->
+            FailoverOption.handle(server, access, bytes, replies);
         case PoolProtocol.OPT_POOL -> PoolOption.handle(server, bytes, replies);
-        case NbdProtocolConstants.OPT_TEST_READ -> ExportTestRead.handle(server, data, replies);
+        case NbdProtocolConstants.OPT_TEST_READ ->
+            ExportTestRead.handle(server, access, data, replies);
         case NbdProtocolConstants.OPT_PLAIN_CLIENTS -> tls.reportPlainClients(data, replies);
         case NbdProtocolConstants.OPT_TEST_PATH -> replies.padding().ack();
         default -> {
@@ -281,7 +295,7 @@ final class NbdServerHandshake {
   private void handleList(OptionDataReader data, NbdOptionReplyWriter replies)
       throws MalformedOptionException {
     data.requireEnd();
-    server.exports().all().forEach(replies::server);
+    access.all().forEach(replies::server);
     replies.ack();
   }
 
@@ -302,7 +316,7 @@ final class NbdServerHandshake {
       throw new ProtocolViolation("plain text follows the request for TLS");
     }
     sendReplies(replies.ack());
-    transport = tls.accept(transport.socket());
+    transport = tls.accept(transport.socket(), access);
     input = new ConnectionInputBuffer(transport, input.bytes());
     headers = HeaderFormat.SIMPLE;
     allocationExportName = Optional.empty();
@@ -320,7 +334,7 @@ final class NbdServerHandshake {
       wanted.add(data.u16());
     }
     data.requireEnd();
-    Optional<Export> found = server.exports().find(name);
+    Optional<Export> found = access.find(name);
     if (found.isEmpty()) {
       return sendReplies(
           replies.error(NbdProtocolConstants.REP_ERR_UNKNOWN, "no export \"%s\"".formatted(name)));
@@ -373,8 +387,7 @@ final class NbdServerHandshake {
       throw new ProtocolViolation("invalid export name: " + e.getMessage());
     }
     Export export =
-        server
-            .exports()
+        access
             .find(name)
             .orElseThrow(
                 () -> new ProtocolViolation("no export \"%s\"".formatted(printable(name))));
@@ -393,7 +406,7 @@ final class NbdServerHandshake {
   private HandshakeResult resultFor(Export export, String name, boolean opening)
       throws InterruptedException {
     boolean allocation = allocationExportName.equals(Optional.of(name));
-    boolean readOnly = admission.isReadOnlyFor(export, client, opening);
+    boolean readOnly = access.isReadOnly() || admission.isReadOnlyFor(export, client, opening);
     int flags = export.transmissionFlags(headers.supportsChunks(), readOnly);
     if (!readOnly && !mayOfferMultiConn(allocation)) {
       flags &= ~NbdProtocolConstants.FLAG_CAN_MULTI_CONN;
@@ -431,7 +444,7 @@ final class NbdServerHandshake {
       throw new MalformedOptionException(
           "metadata contexts need structured replies; request those first");
     }
-    if (server.exports().find(name).isEmpty()) {
+    if (access.find(name).isEmpty()) {
       replies.error(NbdProtocolConstants.REP_ERR_UNKNOWN, "no export \"%s\"".formatted(name));
       return;
     }
@@ -500,7 +513,7 @@ final class NbdServerHandshake {
       throws IOException, MalformedOptionException {
     String name = data.string();
     data.requireEnd();
-    Optional<Export> export = server.exports().find(name);
+    Optional<Export> export = access.find(name);
     if (export.isEmpty()) {
       replies.error(NbdProtocolConstants.REP_ERR_UNKNOWN, "no export \"%s\"".formatted(name));
       return;
@@ -514,8 +527,7 @@ final class NbdServerHandshake {
       throws MalformedOptionException {
     String name = data.string();
     data.requireEnd();
-    if (server.exports().find(name).map(Export::device).orElse(null)
-        instanceof DiskServerHealthSource disk) {
+    if (access.find(name).map(Export::device).orElse(null) instanceof DiskServerHealthSource disk) {
       replies.hostReport(disk.hostReport());
     }
     replies.ack();
@@ -525,7 +537,7 @@ final class NbdServerHandshake {
       throws MalformedOptionException {
     String name = data.string();
     data.requireEnd();
-    if (server.exports().find(name).filter(Export::isNeverWritten).isPresent()) {
+    if (access.find(name).filter(Export::isNeverWritten).isPresent()) {
       replies.neverWritten();
     }
     replies.ack();
@@ -535,6 +547,11 @@ final class NbdServerHandshake {
       throws MalformedOptionException {
     if (server.fences().isPresent()) {
       replies.error(NbdProtocolConstants.REP_ERR_UNSUP, "this is a disk server, and has no arrays");
+      return;
+    }
+    if (access.isReadOnly()) {
+      // An attachment takes the array away from its previous host, even if it never writes.
+      replies.error(NbdProtocolConstants.REP_ERR_POLICY, PeerAccess.READ_ONLY);
       return;
     }
     DiskClientIdentity.Attached identity = shared ? data.sharingClient() : data.attachedClient();

@@ -13,6 +13,11 @@ import java.lang.System.Logger.Level;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.BasicFileAttributes;
+import java.security.GeneralSecurityException;
+import java.security.cert.Certificate;
+import java.security.cert.CertificateException;
+import java.security.cert.X509Certificate;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -21,6 +26,7 @@ import java.util.stream.Stream;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLEngine;
 import javax.net.ssl.SSLException;
+import javax.net.ssl.X509TrustManager;
 
 /**
  * The server side of TLS. The certificate files are reloaded when they change, so that certificates
@@ -32,24 +38,38 @@ import javax.net.ssl.SSLException;
 final class ServerTls {
   private static final System.Logger LOG = System.getLogger(ServerTls.class.getName());
 
+  /**
+   * The contents of the files at one time.
+   *
+   * @param hosts verifies certificates with the client authority alone, if there is one
+   */
+  private record Loaded(SSLContext context, Optional<X509TrustManager> hosts) {}
+
   private final NbdTls settings;
+  private final OutsideClients clients;
 
   /** The descriptions of the admitted connections that do not use TLS. */
   private final Map<NbdServerConnection, String> plainClients = new ConcurrentHashMap<>();
 
   private List<String> stamps;
-  private SSLContext context;
+  private Loaded loaded;
+
+  /** Works like {@link #ServerTls(NbdTls, OutsideClients)} for a server without such clients. */
+  ServerTls(NbdTls settings) throws IOException {
+    this(settings, new OutsideClients());
+  }
 
   /**
    * Reads the certificate and key files if the server offers TLS.
    *
    * @throws IOException if a file is unusable; the message names the file and the problem
    */
-  ServerTls(NbdTls settings) throws IOException {
+  ServerTls(NbdTls settings, OutsideClients clients) throws IOException {
     this.settings = settings;
+    this.clients = clients;
     if (isOffered()) {
       stamps = currentStamps();
-      context = loadContext();
+      loaded = load();
     }
   }
 
@@ -88,26 +108,44 @@ final class ServerTls {
    *
    * @throws ProtocolViolation if the handshake fails
    */
-  BlockingByteStream accept(PeerSocket socket) throws IOException {
-    SSLContext sslContext = context();
+  BlockingByteStream accept(PeerSocket socket, PeerAccess access) throws IOException {
+    Loaded current = current();
+    SSLContext sslContext = current.context();
     SSLEngine engine = sslContext.createSSLEngine();
     engine.setUseClientMode(false);
     engine.setEnabledProtocols(new String[] {"TLSv1.3", "TLSv1.2"});
     engine.setNeedClientAuth(settings.clientAuthority().isPresent());
     try {
-      return TlsStream.accept(socket, sslContext, engine);
+      TlsStream stream = TlsStream.accept(socket, sslContext, engine);
+      if (current.hosts().isPresent()) {
+        // A resumed session has not passed the trust manager again, and its client may be revoked.
+        Certificate[] chain = engine.getSession().getPeerCertificates();
+        access.authenticate(chain[0], () -> trusts(current.hosts().get(), chain));
+      }
+      return stream;
     } catch (SSLException e) {
       throw new ProtocolViolation("TLS: " + e.getMessage());
     }
   }
 
+  private static boolean trusts(X509TrustManager authority, Certificate[] chain) {
+    try {
+      authority.checkClientTrusted(
+          Arrays.copyOf(chain, chain.length, X509Certificate[].class),
+          chain[0].getPublicKey().getAlgorithm());
+      return true;
+    } catch (CertificateException _) {
+      return false;
+    }
+  }
+
   /** Returns the context for a new connection, after reloading the files if they have changed. */
-  private synchronized SSLContext context() {
+  private synchronized Loaded current() {
     List<String> now = currentStamps();
     if (!now.equals(stamps)) {
       stamps = now;
       try {
-        context = loadContext();
+        loaded = load();
         LOG.log(
             Level.INFO,
             "{0} and its key have changed and were reloaded",
@@ -119,14 +157,26 @@ final class ServerTls {
             e.getMessage());
       }
     }
-    return context;
+    return loaded;
   }
 
-  private SSLContext loadContext() throws IOException {
-    return TlsContexts.server(
-        settings.certificates().orElseThrow(),
-        settings.key().orElseThrow(),
-        settings.clientAuthority());
+  private Loaded load() throws IOException {
+    Optional<Path> authority = settings.clientAuthority();
+    SSLContext context =
+        TlsContexts.server(
+            settings.certificates().orElseThrow(),
+            settings.key().orElseThrow(),
+            authority,
+            clients::lists);
+    try {
+      return new Loaded(
+          context,
+          authority.isEmpty()
+              ? Optional.empty()
+              : Optional.of((X509TrustManager) TlsContexts.trustManagers(authority.get())[0]));
+    } catch (GeneralSecurityException e) {
+      throw new IOException("cannot use %s: %s".formatted(authority.orElseThrow(), e), e);
+    }
   }
 
   /**

@@ -20,15 +20,21 @@ final class SharingOptions {
   private SharingOptions() {}
 
   static void handleTerms(
-      NbdServerContext server, OptionDataReader data, NbdOptionReplyWriter replies)
+      NbdServerContext server,
+      PeerAccess access,
+      OptionDataReader data,
+      NbdOptionReplyWriter replies)
       throws MalformedOptionException, InterruptedException {
     String name = data.string();
     data.requireEnd();
-    respond(server, name, replies, lock -> replies.sharingTerms(lock.terms()));
+    respond(server, access, name, replies, lock -> replies.sharingTerms(lock.terms()));
   }
 
   static void handleRevoke(
-      NbdServerContext server, OptionDataReader data, NbdOptionReplyWriter replies)
+      NbdServerContext server,
+      PeerAccess access,
+      OptionDataReader data,
+      NbdOptionReplyWriter replies)
       throws MalformedOptionException, InterruptedException {
     String name = data.string();
     String host = data.hostName();
@@ -37,6 +43,7 @@ final class SharingOptions {
     Duration timeout = server.config().handshakeTimeout().dividedBy(4);
     respond(
         server,
+        access,
         name,
         replies,
         lock -> replies.revocation(lock.revoke(host, timeout), lock.hosts()));
@@ -47,13 +54,19 @@ final class SharingOptions {
   }
 
   private static void respond(
-      NbdServerContext server, String name, NbdOptionReplyWriter replies, Action action)
+      NbdServerContext server,
+      PeerAccess access,
+      String name,
+      NbdOptionReplyWriter replies,
+      Action action)
       throws InterruptedException {
-    Optional<Export> export = server.exports().find(name);
+    Optional<Export> export = access.find(name);
     if (server.fences().isPresent()) {
       replies.error(NbdProtocolConstants.REP_ERR_UNSUP, "this is a disk server, and has no arrays");
     } else if (export.isEmpty()) {
       replies.error(NbdProtocolConstants.REP_ERR_UNKNOWN, "no export \"%s\"".formatted(name));
+    } else if (access.isReadOnly()) {
+      replies.error(NbdProtocolConstants.REP_ERR_POLICY, PeerAccess.READ_ONLY);
     } else if (export.get().sharing().isEmpty()) {
       replies.error(NbdProtocolConstants.REP_ERR_POLICY, NOT_CLUSTERED);
     } else {

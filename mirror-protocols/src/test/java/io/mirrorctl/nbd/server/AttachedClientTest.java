@@ -150,6 +150,7 @@ class AttachedClientTest {
 
         try (var device = NbdDevice.attach(uri, config, HOST, false, StallTolerantClock.env())) {
           assertThat(failureOfWrite(device)).isEqualTo(attached);
+          device.detach();
         }
         try (var device = NbdDevice.connect(uri, config, StallTolerantClock.env())) {
           assertThat(failureOfWrite(device)).isEqualTo(other);
@@ -174,6 +175,7 @@ class AttachedClientTest {
       NbdClientConfig config = NbdClientConfig.DEFAULT.withRetryLimit(Duration.ZERO);
       try (var device = NbdDevice.attach(uri, config, HOST, false, StallTolerantClock.env())) {
         assertThat(failureOfWrite(device)).isEqualTo(IoFailure.GONE);
+        device.detach();
       }
       try (var device = NbdDevice.connect(uri, config, StallTolerantClock.env())) {
         assertThat(failureOfWrite(device)).isEqualTo(IoFailure.OTHER);
@@ -234,7 +236,7 @@ class AttachedClientTest {
         server.exports.find("vol").orElseThrow().awaitDisconnectedSessions(TestTimeout.AFTER);
         assertThat(server.exports.attachedBy("vol")).isEmpty();
         assertThat(server.exports.allowWrites("vol", false)).as("writers").hasSize(1);
-        write(stays, i);
+        stays.read(0, ByteBuffer.allocate(512));
       }
     }
   }

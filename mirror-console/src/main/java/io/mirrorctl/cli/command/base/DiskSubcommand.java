@@ -35,6 +35,13 @@ public abstract class DiskSubcommand extends Subcommand {
       description = "PEM file with the client certificate's private key (unencrypted PKCS#8).")
   private Optional<Path> key;
 
+  @Option(
+      names = "--disk-tls-dir",
+      paramLabel = "DIR",
+      description =
+          "Directory with ca-cert.pem, client-cert.pem and client-key.pem, as mirrorctl client add writes it. It replaces the three other --disk-tls options.")
+  private Optional<Path> directory;
+
   /**
    * Returns a disk opener that uses the certificates from the command line. If the command line
    * gives no certificates and a disk is specified by its short name ({@code NODE:EXPORT}), the
@@ -65,7 +72,13 @@ public abstract class DiskSubcommand extends Subcommand {
     if (certificates.isPresent() != key.isPresent()) {
       throw usage("--disk-tls-cert and --disk-tls-key must be used together");
     }
-    var tls = new NbdClientTls(authorities, certificates, key, true);
+    if (directory.isPresent() && (authorities.isPresent() || key.isPresent())) {
+      throw usage("--disk-tls-dir cannot be combined with the other --disk-tls options");
+    }
+    NbdClientTls tls =
+        directory
+            .map(NbdClientTls::inDirectory)
+            .orElseGet(() -> new NbdClientTls(authorities, certificates, key, true));
     if (!tls.equals(NbdClientTls.DEFAULT)) {
       tls.check();
     }

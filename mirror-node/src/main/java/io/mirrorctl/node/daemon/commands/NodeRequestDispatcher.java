@@ -36,6 +36,7 @@ import io.mirrorctl.node.daemon.control.ControlServer;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.health.ArrayPlacementFinder;
 import io.mirrorctl.node.daemon.health.NodeHealthMonitor;
+import io.mirrorctl.node.daemon.inventory.ClientRegistry;
 import io.mirrorctl.node.daemon.inventory.IncidentRecords;
 import io.mirrorctl.node.daemon.inventory.NodeAddressRegistry;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
@@ -88,6 +89,7 @@ public final class NodeRequestDispatcher {
   private final RollbackCommands rollbacks;
   private final VolumeRequestFilter volumeRules;
   private final NodeAddressRegistry addressRegistry;
+  private final ClientRegistry clients;
 
   /**
    * Creates the service.
@@ -110,9 +112,11 @@ public final class NodeRequestDispatcher {
       NodeAddressRegistry addressRegistry,
       Supplier<List<Endpoint>> nbdEndpoints,
       SnapshotExports snapshotExports,
+      ClientRegistry clients,
       EventFeed events,
       Env env) {
     this.slots = slots;
+    this.clients = clients;
     this.insecure = config.insecure().stream().map(Insecure::toString).sorted().toList();
     this.arrays = arrays;
     this.scan = scan;
@@ -255,11 +259,16 @@ public final class NodeRequestDispatcher {
           new Outcome(new NodeRemovalCommands(connected(), iscsi.targets()).eject(r));
       case NodeRequest.Regroup _ -> new Outcome(connected().operations().regroup());
       case NodeRequest.RequireFencing r ->
-          new Outcome(connected().operations().requireFencing(r.required()));
+          new Outcome(connected().operations().requireFencing(r.required(), r.byStorage()));
       case NodeRequest.Unreachable r ->
           new Outcome(connected().operations().reportUnreachable(r.node()));
       case NodeRequest.SetQuorumOwner r -> new Outcome(setQuorumOwner(r.node()));
       case NodeRequest.Leave r -> leave(r.shutdown());
+      case NodeRequest.Clients _ -> clients.list();
+      case NodeRequest.ServerAuthorities _ -> clients.serverAuthorities();
+      case NodeRequest.AddClient r -> clients.add(r);
+      case NodeRequest.RenewClient r -> clients.renew(r);
+      case NodeRequest.RevokeClient r -> clients.revoke(r.client());
       case NodeRequest.Targets _ -> iscsi.list();
       case NodeRequest.Heads _ -> iscsi.targets().registry().heads(pendingDeaths());
       case NodeRequest.Failover _ ->

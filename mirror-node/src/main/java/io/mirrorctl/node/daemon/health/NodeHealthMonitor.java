@@ -108,6 +108,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
   private volatile Supplier<NodeVolumes.Report> poolQuery = () -> NodeVolumes.Report.EMPTY;
   private volatile Await.Task<List<Problem>> attachmentQuery = List::of;
   private volatile Await.Task<List<FileSystemUsage>> fileSystemQuery = List::of;
+  private volatile Supplier<List<String>> outdatedClients = List::of;
   private volatile BooleanSupplier knowsItsArrays = () -> true;
   private volatile long startedMillis;
 
@@ -277,6 +278,11 @@ public final class NodeHealthMonitor implements AutoCloseable {
    */
   public void watchPools(Supplier<NodeVolumes.Report> query) {
     poolQuery = query;
+  }
+
+  /** Sets the query for the outside clients that need new files. It must not block. */
+  public void watchClients(Supplier<List<String>> outdated) {
+    outdatedClients = outdated;
   }
 
   /** Returns the most recently known builds of the cluster's services. */
@@ -553,6 +559,9 @@ public final class NodeHealthMonitor implements AutoCloseable {
   private List<HealthFinding> collectFindings() {
     List<HealthFinding> found = new ArrayList<>(ensemble.latest());
     found.addAll(attachments.latest());
+    outdatedClients.get().stream()
+        .map(NodeHealthMonitor::outdatedClientFinding)
+        .forEach(found::add);
     found.addAll(fileSystems.findProblems(this::volumeBytes));
     if (!knowsItsArrays.getAsBoolean()) {
       found.add(
@@ -621,6 +630,17 @@ public final class NodeHealthMonitor implements AutoCloseable {
         .filter(array -> array.name().equals(volume) && array.isVolume())
         .map(array -> array.status().sizeSectors() * SectorRange.SECTOR_BYTES)
         .findFirst();
+  }
+
+  private static HealthFinding outdatedClientFinding(String client) {
+    return new HealthFinding(
+            ProblemCode.CLIENT_OUTDATED,
+            "",
+            client,
+            "The files of client %s do not trust the cluster's new key".formatted(client))
+        .detail("The client cannot connect to a node that presents a certificate of that key.")
+        .advice("Create new files, and move them to the client.")
+        .command("mirrorctl client renew %s", client);
   }
 
   private HealthFinding notRunningFinding(NotRunningArray array) {

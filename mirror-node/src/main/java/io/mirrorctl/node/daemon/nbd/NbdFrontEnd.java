@@ -4,6 +4,7 @@ import com.google.common.base.Joiner;
 import com.google.common.io.Closer;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.cluster.ClusterArray;
+import io.mirrorctl.nbd.NbdTls;
 import io.mirrorctl.nbd.server.NbdExports;
 import io.mirrorctl.nbd.server.NbdServer;
 import io.mirrorctl.nbd.server.NbdServerConfig;
@@ -72,6 +73,13 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
     this.env = env;
     this.exports = config.writeCache() ? new NbdExports() : NbdExports.writingThrough(env);
     this.writeGuard = new LunNbdWriteGuard(exports);
+    if (requiresCertificates()) {
+      exports.outsideClients().restrictHostsTo(config.allowed());
+    }
+  }
+
+  private boolean requiresCertificates() {
+    return config.tls().mode() == NbdTls.Mode.REQUIRE && config.tls().clientAuthority().isPresent();
   }
 
   /** Returns the exports, which all NBD servers of the node share. */
@@ -103,7 +111,7 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
         NbdServer.start(
             NbdServerConfig.on(addresses)
                 .withTls(config.tls())
-                .withAllowed(config.allowed())
+                .withAllowed(requiresCertificates() ? List.of() : config.allowed())
                 .withInsecure(config.insecure().contains(Insecure.NBD)),
             exports,
             env);
@@ -130,6 +138,7 @@ public final class NbdFrontEnd implements ProtocolFrontEnd {
 
   @Override
   public void offer(RunningArray array) {
+    exports.setArray(array.name(), array.uuid());
     exports.setAdmissionCheck(array.name(), array.mirror().incomplete()::clientRefusal);
     writeGuard.export(
         array.uuid(),

@@ -39,6 +39,7 @@ import io.mirrorctl.node.daemon.disks.OpenDiskSet;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.health.ArrayHolderMonitor;
 import io.mirrorctl.node.daemon.health.NodeHealthMonitor;
+import io.mirrorctl.node.daemon.inventory.ClientRegistry;
 import io.mirrorctl.node.daemon.inventory.NodeAddressRegistry;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
 import io.mirrorctl.node.daemon.inventory.RememberedSyncLimits;
@@ -90,6 +91,7 @@ public final class NodeDaemon implements Closeable {
   private final NodeStatusPublisher status;
   private final RememberedSyncLimits syncLimits;
   private final ClientLoadMonitor clientLoad;
+  private final ClientRegistry clients;
   private final NodeRequestDispatcher dispatcher;
   private final Optional<ControlServer> control;
   private boolean closed;
@@ -141,6 +143,9 @@ public final class NodeDaemon implements Closeable {
             events,
             env);
     health.watchPools(volumes::report);
+    this.clients =
+        new ClientRegistry(config, membership, arrays, nbd.exports(), nbd::addresses, env);
+    health.watchClients(clients::outdated);
     this.status =
         new NodeStatusPublisher(
             config, slots, arrays, remembered, iscsi, waitReports, health, events, env);
@@ -163,6 +168,7 @@ public final class NodeDaemon implements Closeable {
             addressRegistry,
             nbd::attachAddresses,
             snapshotExports,
+            clients,
             events,
             env);
     this.control = socket.map(open -> new ControlServer(open, dispatcher::serve, env));
@@ -202,7 +208,9 @@ public final class NodeDaemon implements Closeable {
   void serve(BooleanSupplier cancelled) throws IOException, InterruptedException {
     http.ifPresent(endpoint -> endpoint.setSource(status));
     syncLimits.start();
+    clients.load();
     core.start(cancelled);
+    clients.start();
     clientLoad.start();
     waitReports.start();
     status.start();
@@ -446,6 +454,7 @@ public final class NodeDaemon implements Closeable {
       socket.ifPresent(closer::register);
       closer.register(core);
       closer.register(snapshotExports);
+      closer.register(clients);
       control.ifPresent(closer::register);
       clientLoad.close();
       syncLimits.close();

@@ -1,0 +1,143 @@
+package io.mirrorctl.nbd.server;
+
+import com.google.common.hash.Hashing;
+import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.net.AddressRange;
+import io.mirrorctl.net.PeerSocket;
+import java.io.IOException;
+import java.net.InetAddress;
+import java.security.cert.Certificate;
+import java.security.cert.CertificateEncodingException;
+import java.util.Collections;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+
+/**
+ * The clients that may use some arrays of a node without being hosts of its cluster; see
+ * docs/clients.md. The servers trust exactly the listed certificates, and not their authorities.
+ *
+ * <p>Such a client may have any address. A connection from an address that no host has is therefore
+ * a <i>stranger</i> until its TLS handshake is complete. The number of strangers is limited, so
+ * that they cannot use up the connections of the hosts.
+ *
+ * <p>Threading: thread-safe.
+ */
+public final class OutsideClients {
+  static final int MAX_STRANGERS = 64;
+
+  /**
+   * What the holder of a certificate may do.
+   *
+   * @param client the name of the holder
+   */
+  public record Rights(String client, Set<UUID> arrays, boolean readOnly) {
+    public Rights {
+      arrays = Set.copyOf(arrays);
+    }
+  }
+
+  private record Admitted(String fingerprint, Rights rights) {}
+
+  private volatile List<AddressRange> hostAddresses = List.of();
+
+  @GuardedBy("this")
+  private Map<String, Rights> byFingerprint = Map.of();
+
+  @GuardedBy("this")
+  private final Map<PeerAccess, Admitted> connected = new HashMap<>();
+
+  /** The addresses of the strangers, in the order of their arrival. */
+  @GuardedBy("this")
+  private final Map<PeerAccess, InetAddress> strangers = new LinkedHashMap<>();
+
+  OutsideClients() {}
+
+  /** Returns the SHA-256 hash by which a certificate is listed, in hexadecimal. */
+  public static String fingerprint(Certificate certificate) {
+    try {
+      return Hashing.sha256().hashBytes(certificate.getEncoded()).toString();
+    } catch (CertificateEncodingException e) {
+      throw new IllegalArgumentException("a decoded certificate cannot be encoded", e);
+    }
+  }
+
+  /**
+   * Accepts the certificates of hosts only from the given addresses. For servers that require
+   * certificates, this replaces {@link NbdServerConfig#allowed}.
+   */
+  public void restrictHostsTo(List<AddressRange> addresses) {
+    hostAddresses = List.copyOf(addresses);
+  }
+
+  /** Replaces the list of certificates, and closes the connections whose rights have changed. */
+  public void replace(Map<String, Rights> rightsByFingerprint) {
+    List<PeerAccess> revoked;
+    synchronized (this) {
+      byFingerprint = Map.copyOf(rightsByFingerprint);
+      revoked =
+          connected.entrySet().stream()
+              .filter(one ->
+                  !one.getValue()
+                      .rights()
+                      .equals(rightsByFingerprint.get(one.getValue().fingerprint())))
+              .map(Map.Entry::getKey)
+              .toList();
+    }
+    revoked.forEach(peer -> peer.disconnect("closed because the client has been revoked"));
+  }
+
+  boolean isHostAddress(PeerSocket socket) throws IOException {
+    return socket.isAllowedBy(hostAddresses);
+  }
+
+  synchronized boolean lists(Certificate certificate) {
+    return byFingerprint.containsKey(fingerprint(certificate));
+  }
+
+  /**
+   * Registers a stranger, and returns false if it cannot be a client. At the limit, the address
+   * with the most strangers loses its oldest one, so that one address cannot lock out all others.
+   */
+  boolean addStranger(PeerAccess peer, InetAddress address) {
+    Optional<PeerAccess> evicted = Optional.empty();
+    synchronized (this) {
+      if (byFingerprint.isEmpty()) {
+        return false;
+      }
+      if (strangers.size() >= MAX_STRANGERS) {
+        List<InetAddress> all = List.copyOf(strangers.values());
+        evicted =
+            strangers.entrySet().stream()
+                .max(Comparator.comparingInt(one -> Collections.frequency(all, one.getValue())))
+                .map(Map.Entry::getKey);
+        strangers.remove(evicted.orElseThrow());
+      }
+      strangers.put(peer, address);
+    }
+    evicted.ifPresent(
+        one -> one.disconnect("closed because too many clients are in the handshake"));
+    return true;
+  }
+
+  /** Returns the rights of a listed certificate, whose revocation then disconnects the peer. */
+  synchronized Optional<Rights> admit(PeerAccess peer, Certificate certificate) {
+    String fingerprint = fingerprint(certificate);
+    Rights rights = byFingerprint.get(fingerprint);
+    if (rights != null) {
+      strangers.remove(peer);
+      connected.put(peer, new Admitted(fingerprint, rights));
+    }
+    return Optional.ofNullable(rights);
+  }
+
+  synchronized void onClosed(PeerAccess peer) {
+    strangers.remove(peer);
+    connected.remove(peer);
+  }
+}
