@@ -168,7 +168,7 @@ record NegotiatedExport(
       throw new DeviceException(
               IoFailure.READ_ONLY,
               "the export is read-only; make it writable on its server (if the array is a"
-                  + " LUN, use mirrorctl target unmap)")
+                  + " LUN, use mirrorctl target unmap; if it is attached, detach it)")
           .selfExplanatory();
     }
     if (!readOnly && !has(NbdProtocolConstants.FLAG_SEND_FLUSH)) {

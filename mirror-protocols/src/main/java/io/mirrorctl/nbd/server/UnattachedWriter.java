@@ -18,7 +18,7 @@ final class UnattachedWriter {
   /** Explains why a client may only read. */
   static final String RESERVED =
       "the array is read-only for NBD clients, because it is attached or has failover hosts;"
-          + " mirrorctl status shows where. Detach it there, and connect again";
+          + " mirrorctl status shows where. Detach it there, or attach and detach it on another host if that one is gone";
 
   private static final System.Logger LOG = System.getLogger(UnattachedWriter.class.getName());
 

@@ -8,6 +8,7 @@ import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
@@ -148,12 +149,11 @@ class AttachedClientTest {
           throw new DeviceException(ofDisk, "planted");
         });
 
-        try (var device = NbdDevice.attach(uri, config, HOST, false, StallTolerantClock.env())) {
-          assertThat(failureOfWrite(device)).isEqualTo(attached);
-          device.detach();
-        }
         try (var device = NbdDevice.connect(uri, config, StallTolerantClock.env())) {
           assertThat(failureOfWrite(device)).isEqualTo(other);
+        }
+        try (var device = NbdDevice.attach(uri, config, HOST, false, StallTolerantClock.env())) {
+          assertThat(failureOfWrite(device)).isEqualTo(attached);
         }
       }
     } finally {
@@ -173,12 +173,11 @@ class AttachedClientTest {
     try (TestServer server = TestServer.start().with("vol", disk)) {
       NbdUri uri = NbdUri.parse(server.uri("vol"));
       NbdClientConfig config = NbdClientConfig.DEFAULT.withRetryLimit(Duration.ZERO);
-      try (var device = NbdDevice.attach(uri, config, HOST, false, StallTolerantClock.env())) {
-        assertThat(failureOfWrite(device)).isEqualTo(IoFailure.GONE);
-        device.detach();
-      }
       try (var device = NbdDevice.connect(uri, config, StallTolerantClock.env())) {
         assertThat(failureOfWrite(device)).isEqualTo(IoFailure.OTHER);
+      }
+      try (var device = NbdDevice.attach(uri, config, HOST, false, StallTolerantClock.env())) {
+        assertThat(failureOfWrite(device)).isEqualTo(IoFailure.GONE);
       }
     }
   }
@@ -218,6 +217,27 @@ class AttachedClientTest {
   private DiskOperationGate holdFlushes() {
     return DiskOperationGate.uninterruptible(
         disk, operation -> operation.kind() == SimOperation.Kind.FLUSH);
+  }
+
+  @Test
+  void anotherClientAndAnAttachmentNeverBothWrite() throws Exception {
+    try (TestServer server = TestServer.start().with("vol", disk)) {
+      NbdUri uri = NbdUri.parse(server.uri("vol"));
+      Env env = StallTolerantClock.env();
+      try (NbdDevice earlier = NbdDevice.connect(uri, NbdClientConfig.DEFAULT, env)) {
+        attach(server, false).close();
+        assertThatThrownBy(() -> write(earlier, 1)).hasMessageContaining("it is attached");
+        assertThatThrownBy(() -> NbdDevice.connect(uri, NbdClientConfig.DEFAULT, env))
+            .hasMessageContaining("the export is read-only");
+        attach(server, true).detach();
+      }
+      try (NbdDevice later = NbdDevice.connect(uri, NbdClientConfig.DEFAULT, env)) {
+        write(later, 2);
+        assertThatThrownBy(() -> attach(server, false))
+            .hasMessageContaining(ExclusiveClientAttachLock.WRITTEN_BY_OTHERS);
+      }
+      attach(server, false).detach();
+    }
   }
 
   /** Otherwise a command would be refused because of a host that has already detached the array. */
