@@ -141,7 +141,7 @@ class OutsideClientsTest {
     byte[] revocation =
         RawClient.bytes(out -> {
           out.write(name);
-          out.write("h1".getBytes(UTF_8));
+          RawClient.string(out, "h1");
         });
     return List.of(
         raw.option(NbdProtocolConstants.OPT_INFO, RawClient.goData(export)).getLast().type(),
@@ -201,7 +201,7 @@ class OutsideClientsTest {
       byte[] revocation =
           RawClient.bytes(out -> {
             RawClient.string(out, "own");
-            out.write("h1".getBytes(UTF_8));
+            RawClient.string(out, "h1");
           });
       assertThat(raw.option(NbdProtocolConstants.OPT_REVOKE, revocation).getLast().text())
           .contains("allows only reading");

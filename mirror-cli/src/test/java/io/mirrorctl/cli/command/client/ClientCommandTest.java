@@ -248,7 +248,7 @@ class ClientCommandTest {
                 .withNbd(new Endpoint.Tcp("127.0.0.1", 0))
                 .withTls(TestTls.server()));
     create("far", BitmapKind.INTERNAL, List.of(foreign));
-Path own = add(node, "vm");
+    Path own = add(node, "vm");
     Path stranger = directory.resolve("stranger");
     assertThat(
             run(foreign, "client", "add", "vm", "--volume", "far", "--directory", stranger).code())
