@@ -3,7 +3,7 @@
 # replaced as docs/security.md shows, with an interruption in each pass. The dropped host must fail on every port.
 
 zookeeper_leads() {
-  on "$1" "ss -ltn | grep -q ':2888 '"
+  ip netns exec "$prefix-$1" ss -ltn | grep -q ':2888 '
 }
 
 # admits HOST PORT PEM: succeeds if a port of ZooKeeper completes a handshake with h4, which presents the certificate.

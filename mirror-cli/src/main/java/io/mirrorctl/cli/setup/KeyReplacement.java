@@ -170,6 +170,9 @@ final class KeyReplacement {
     if (!isRequired && !joined && cluster.history().isEmpty()) {
       return List.of();
     }
+    if (inPass && host.runsSystemd()) {
+      host.systemd().run("try-restart", "mirrorctl-shutdown.service"); // It has a session too.
+    }
     restart.awaitRedundancy();
     ClusterKeys keys = cluster.keys();
     List<String> names = cluster.hosts().stream().map(ClusterHost::name).toList();
