@@ -3,15 +3,20 @@ package io.mirrorctl.cli.command;
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.cli.command.base.NodeRequestCommandGroup;
 import io.mirrorctl.cli.command.base.Subcommand;
+import io.mirrorctl.cli.command.server.ConfiguredZooKeeper;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.ReportFormat;
 import io.mirrorctl.core.env.BuildIdentity;
+import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
+import java.io.IOException;
+import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.Callable;
 import picocli.CommandLine;
 import picocli.CommandLine.Command;
@@ -135,6 +140,11 @@ public final class Mirrorctl implements Callable<Integer>, Subcommand.Root {
   @Override
   public Integer call() {
     throw new ParameterException(spec.commandLine(), "no command given");
+  }
+
+  @Override
+  public Optional<ZooKeeperOptions> clusterOf(Path nodeFile) throws IOException {
+    return ConfiguredZooKeeper.read(nodeFile, this);
   }
 
   @Override

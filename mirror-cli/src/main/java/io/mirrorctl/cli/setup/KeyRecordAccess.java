@@ -1,7 +1,6 @@
 package io.mirrorctl.cli.setup;
 
 import io.mirrorctl.cli.command.base.Subcommand;
-import io.mirrorctl.cli.command.server.ConfiguredZooKeeper;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
@@ -47,7 +46,7 @@ record KeyRecordAccess(HostSystem host, HostNetwork network, Subcommand.Root roo
   private <T> T inSession(Work<T> work) throws IOException, InterruptedException {
     Optional<ZooKeeperOptions> options = WitnessZooKeeper.read(host);
     if (options.isEmpty()) {
-      options = ConfiguredZooKeeper.read(host.path("/etc/mirrorctl/node.yaml"), root);
+      options = root.clusterOf(host.path("/etc/mirrorctl/node.yaml"));
     }
     // This property avoids a deprecation warning from the JVM.
     System.setProperty("io.netty.noUnsafe", "true");

@@ -1,7 +1,6 @@
 package io.mirrorctl.cli.shutdown;
 
 import io.mirrorctl.cli.command.base.Subcommand;
-import io.mirrorctl.cli.command.server.ConfiguredZooKeeper;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.setup.WitnessZooKeeper;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
@@ -55,7 +54,7 @@ public final class HostClusters {
           cluster =
               file.equals(host.path(HostSystem.SETUP_STATE))
                   ? WitnessZooKeeper.read(host)
-                  : ConfiguredZooKeeper.read(file, root);
+                  : root.clusterOf(file);
         } catch (IOException e) {
           LOG.log(Level.WARNING, "a file is ignored: {0}", CommandFailure.of(e).text());
         }

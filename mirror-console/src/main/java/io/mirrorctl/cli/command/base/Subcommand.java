@@ -3,6 +3,7 @@ package io.mirrorctl.cli.command.base;
 import com.google.errorprone.annotations.FormatMethod;
 import com.google.errorprone.annotations.FormatString;
 import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayNameValidator;
@@ -15,6 +16,7 @@ import java.nio.file.InvalidPathException;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
+import java.util.Optional;
 import java.util.concurrent.Callable;
 import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
@@ -38,6 +40,9 @@ public abstract class Subcommand implements Callable<Integer> {
 
     /** Returns a new command line that can parse the given arguments. */
     CommandLine newParser(String... arguments);
+
+    /** Returns how the node with the given configuration file reaches its ZooKeeper servers. */
+    Optional<ZooKeeperOptions> clusterOf(Path nodeFile) throws IOException;
   }
 
   @Override
