@@ -67,7 +67,6 @@ final class ClientDirectory {
 
   private static void write(Path file, String text) throws IOException {
     SizeLimitedFileIo.replace(file, text.getBytes(UTF_8));
-    Files.setPosixFilePermissions(file, PosixFilePermissions.fromString("rw-------"));
   }
 
   /** Removes the directory, because the node has not accepted its certificate. */
