@@ -4,6 +4,7 @@ import static io.mirrorctl.it.ReleasedProgram.FIRST;
 import static io.mirrorctl.it.ReleasedProgram.FOURTH;
 import static io.mirrorctl.it.ReleasedProgram.SECOND;
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.FreePorts;
 import io.mirrorctl.core.LocalMirror;
@@ -286,6 +287,10 @@ class EarlierReleasesIT {
 
       released.kill();
       awaitBlock(newPortal, 'x');
+      // The earlier release could not load the target again if it had a generated secret.
+      var generate = new NodeRequest.ChapSecret(target, TargetChangeRequest.ANY, true);
+      assertThatThrownBy(() -> ClusterNodes.ask(current, generate))
+          .hasMessageContaining("cannot read it: n1");
       if (!multiHead) {
         register(newPortal, 8);
       }

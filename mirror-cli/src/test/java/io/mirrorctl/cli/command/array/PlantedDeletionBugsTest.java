@@ -57,4 +57,16 @@ class PlantedDeletionBugsTest {
             "cli.command.array.RollbackInUseTest#aLunServesNobodyDuringItsRollbackAndKeepsItsRegistrations",
             "an initiator is admitted");
   }
+
+  @Test
+  void anUnrecordedLoginIsFound() throws Exception {
+    PlantedBug.of(
+            "rollback-session: a head does not record a login, so its death hides the initiator",
+            "node/targets/ServedTarget",
+            "journal.onLogin(initiator.name());",
+            "")
+        .assertFoundBy(
+            "cli.command.array.RollbackInitiatorsTest#aSessionWhoseNodeDiedPreventsARollbackUntilTheOperatorConfirms",
+            "a rollback is allowed");
+  }
 }

@@ -1,16 +1,18 @@
 package io.mirrorctl.cli.command.array;
 
-import static io.mirrorctl.cli.command.array.VolumeHosts.eventually;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.cli.command.array.VolumeHosts.Host;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.iscsi.PlainInitiator;
 import io.mirrorctl.iscsi.TestChap;
 import io.mirrorctl.node.daemon.SnapshotName;
 import io.mirrorctl.node.daemon.VolumeRollback;
 import java.io.IOException;
 import java.nio.file.Path;
+import java.util.Optional;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
@@ -90,7 +92,20 @@ class RollbackInitiatorsTest {
   }
 
   private static void awaitRefusal(Host host) {
-    eventually(
-        () -> assertThat(host.run(4, "rollback", "db@old", "--force").err()).contains(REFUSAL));
+    var check = new VolumeRollback.Check(new SnapshotName("db", "old"), false, Optional.empty());
+    // A node may report the session as open, or its volume as unavailable, for a moment.
+    await()
+        .atMost(TestTimeout.AFTER)
+        .until(() -> {
+          try {
+            var _ = host.node().execute(check);
+            return true;
+          } catch (IOException e) {
+            return String.valueOf(e.getMessage()).contains(REFUSAL);
+          }
+        });
+    assertThatThrownBy(() -> host.node().execute(check), "a rollback is allowed")
+        .hasMessageContaining(REFUSAL);
+    assertThat(host.run(4, "rollback", "db@old", "--force").err()).contains(REFUSAL);
   }
 }
