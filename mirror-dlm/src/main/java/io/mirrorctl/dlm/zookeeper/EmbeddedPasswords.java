@@ -3,6 +3,7 @@ package io.mirrorctl.dlm.zookeeper;
 import static java.util.Objects.requireNonNull;
 
 import com.google.common.net.InetAddresses;
+import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.core.env.StateHome;
 import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
@@ -64,7 +65,7 @@ final class EmbeddedPasswords {
     }
     try {
       Path directory = requireNonNull(file.get().getParent());
-      Files.createDirectories(directory, ZooKeeperDataDirectory.PRIVATE_DIRECTORY);
+      PrivateFiles.createDirectories(directory);
       Path temporary = Files.createTempFile(directory, null, null); // Its mode is 0600.
       Files.writeString(temporary, ProcessHandle.current().pid() + "\n" + credentials + "\n");
       Files.move(temporary, file.get(), StandardCopyOption.ATOMIC_MOVE);

@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.zookeeper;
 
+import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.store.StoreException;
 import java.io.IOException;
@@ -10,7 +11,6 @@ import java.nio.file.Files;
 import java.nio.file.LinkOption;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
-import java.nio.file.attribute.FileAttribute;
 import java.nio.file.attribute.PosixFilePermission;
 import java.nio.file.attribute.PosixFilePermissions;
 import java.util.ArrayList;
@@ -26,10 +26,10 @@ import java.util.stream.Stream;
  */
 final class ZooKeeperDataDirectory {
   static final String USER_FILE = "mirrorctl-zookeeper.user";
-  static final FileAttribute<Set<PosixFilePermission>> PRIVATE_DIRECTORY =
-      PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rwx------"));
-  private static final FileAttribute<Set<PosixFilePermission>> PRIVATE_FILE =
-      PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rw-------"));
+  private static final Set<PosixFilePermission> PRIVATE_DIRECTORY =
+      PosixFilePermissions.fromString("rwx------");
+  private static final Set<PosixFilePermission> PRIVATE_FILE =
+      PosixFilePermissions.fromString("rw-------");
 
   private static final String LOCK_FILE = "mirrorctl-zookeeper.lock";
   private static final String PORT_FILE = "mirrorctl-zookeeper.port";
@@ -54,7 +54,7 @@ final class ZooKeeperDataDirectory {
 
   static ZooKeeperDataDirectory claim(Path path) throws StoreException {
     try {
-      Files.createDirectories(path, PRIVATE_DIRECTORY);
+      PrivateFiles.createDirectories(path);
       checkEmptyOrZooKeeper(path);
       Path real = path.toRealPath();
       if (!CLAIMED.add(real)) {
@@ -137,11 +137,7 @@ final class ZooKeeperDataDirectory {
         return Optional.of(stored).filter(line -> !line.isEmpty());
       }
       String line = "mirrorctl:" + Env.system().randomUuid();
-      try (FileChannel file =
-          FileChannel.open(
-              userFile(),
-              Set.of(StandardOpenOption.CREATE, StandardOpenOption.WRITE),
-              PRIVATE_FILE)) {
+      try (FileChannel file = PrivateFiles.open(userFile())) {
         write(file, line + "\n");
         file.force(true);
       }
@@ -162,8 +158,8 @@ final class ZooKeeperDataDirectory {
   void protectData() throws StoreException {
     Path data = path.resolve(DATA_DIRECTORY);
     try {
-      Files.createDirectories(data, PRIVATE_DIRECTORY);
-      Files.setPosixFilePermissions(data, PRIVATE_DIRECTORY.value());
+      PrivateFiles.createDirectories(data);
+      Files.setPosixFilePermissions(data, PRIVATE_DIRECTORY);
     } catch (IOException e) {
       throw new StoreException(
           "ZooKeeper directory %s cannot be made private: %s; run the server as its owner"
@@ -184,8 +180,7 @@ final class ZooKeeperDataDirectory {
     }
     for (Path file : files) {
       try {
-        Files.setPosixFilePermissions(
-            file, (file.equals(path) ? PRIVATE_DIRECTORY : PRIVATE_FILE).value());
+        Files.setPosixFilePermissions(file, file.equals(path) ? PRIVATE_DIRECTORY : PRIVATE_FILE);
       } catch (IOException _) {
         // The file is missing, or is the root of a volume that belongs to another user.
       }
