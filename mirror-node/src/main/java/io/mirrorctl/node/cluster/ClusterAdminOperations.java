@@ -155,10 +155,6 @@ public final class ClusterAdminOperations {
         : outcome;
   }
 
-  public String requireFencing(boolean required) throws IOException {
-    return requireFencing(required, false);
-  }
-
   /**
    * Returns a report on whether the cluster requires fencing. If fencing is required, a node is not
    * declared dead until a fence command has succeeded.
