@@ -266,7 +266,7 @@ class ZooKeeperConnectorTest {
   void aUserFileThatCannotBeUsedIsNamed() throws Exception {
     Path absent = files.resolve("absent");
     assertThat(refusal(Kind.FILE_UNUSABLE, options().withUser(absent))).contains(absent.toString());
-    for (String line : List.of("", "alice", ":secret", "alice:", "alice:a\nbob:b")) {
+    for (String line : List.of("", "alice", ":secret", "alice:", "alice:a\nbob")) {
       Path file = user(line);
       assertThat(refusal(Kind.FILE_UNUSABLE, options().withUser(file)))
           .contains(file.toString())
