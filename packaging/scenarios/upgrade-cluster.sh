@@ -104,7 +104,7 @@ holder_identity() {
 
 # await_unprotected PATTERN: the critical problem has advice that matches.
 await_unprotected() {
-  await "the advice: $1" on h3 "! mirrorctl status --test >/dev/null || exit 1
+  await "the advice: $1" on h1 "! mirrorctl status --test >/dev/null || exit 1
     mirrorctl status --json | tr -d '\n' | grep -E 'cluster-unprotected.*$1'"
 }
 
