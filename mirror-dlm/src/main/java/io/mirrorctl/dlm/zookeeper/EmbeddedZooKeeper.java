@@ -149,7 +149,7 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
     try {
       directory.protectData();
       EmbeddedZooKeeper embedded = startIsolated(options, access, directory);
-      directory.makeFilesPrivate();
+      directory.keepFilesPrivate();
       serving = true;
       return embedded;
     } finally {
@@ -320,7 +320,6 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
   @Override
   public void close() {
     stop();
-    directory.makeFilesPrivate();
     directory.release();
   }
 

@@ -4,13 +4,18 @@ import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.store.StoreException;
 import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.nio.ByteBuffer;
 import java.nio.channels.FileChannel;
 import java.nio.charset.StandardCharsets;
+import java.nio.file.ClosedWatchServiceException;
 import java.nio.file.Files;
 import java.nio.file.LinkOption;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
+import java.nio.file.StandardWatchEventKinds;
+import java.nio.file.WatchKey;
+import java.nio.file.WatchService;
 import java.nio.file.attribute.PosixFilePermission;
 import java.nio.file.attribute.PosixFilePermissions;
 import java.util.ArrayList;
@@ -46,6 +51,7 @@ final class ZooKeeperDataDirectory {
 
   private final Path path;
   private final FileChannel lock;
+  private volatile Optional<WatchService> newFiles = Optional.empty();
 
   private ZooKeeperDataDirectory(Path path, FileChannel lock) {
     this.path = path;
@@ -168,14 +174,44 @@ final class ZooKeeperDataDirectory {
     }
   }
 
-  /** Removes other users' access to the directory and the server's files, where that is allowed. */
-  void makeFilesPrivate() {
+  /**
+   * Removes other users' access to the directory and the server's files, including those that
+   * ZooKeeper creates until {@link #release}. The subdirectory protects a new file in the meantime.
+   */
+  void keepFilesPrivate() {
+    try {
+      WatchService watcher = path.getFileSystem().newWatchService();
+      newFiles = Optional.of(watcher);
+      var _ = path.resolve(DATA_DIRECTORY).register(watcher, StandardWatchEventKinds.ENTRY_CREATE);
+      Thread.ofPlatform().name("zookeeper-files").daemon(true).start(() -> follow(watcher));
+    } catch (IOException _) {
+      // The user has no inotify instances left, so new files are handled by release().
+    }
+    makeFilesPrivate();
+  }
+
+  private void follow(WatchService watcher) {
+    try {
+      while (true) {
+        WatchKey key = watcher.take();
+        var _ = key.pollEvents();
+        var _ = key.reset();
+        makeFilesPrivate();
+      }
+    } catch (ClosedWatchServiceException _) {
+      // The directory has been released.
+    } catch (InterruptedException _) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  private void makeFilesPrivate() {
     List<Path> files =
         new ArrayList<>(
             List.of(path, path.resolve(LOCK_FILE), path.resolve(PORT_FILE), userFile()));
     try (Stream<Path> data = Files.list(path.resolve(DATA_DIRECTORY))) {
       data.filter(file -> Files.isRegularFile(file, LinkOption.NOFOLLOW_LINKS)).forEach(files::add);
-    } catch (IOException _) {
+    } catch (IOException | UncheckedIOException _) {
       // The subdirectory itself is private.
     }
     for (Path file : files) {
@@ -209,8 +245,11 @@ final class ZooKeeperDataDirectory {
 
   /** Releases the directory so that another process can use it. */
   void release() {
-    try {
-      lock.close();
+    makeFilesPrivate();
+    try (lock) {
+      if (newFiles.isPresent()) {
+        newFiles.get().close();
+      }
     } catch (IOException _) {
       // The lock is released when the process exits.
     } finally {

@@ -71,15 +71,19 @@ class EmbeddedAccessTest {
     }
 
     String server = start(Access.USER).connectString();
+    ZooKeeperStore store = node(ZooKeeperOptions.of(server, ROOT));
+
+    assertThat(store.read("/a/b").join().orElseThrow().data().text()).isEqualTo("kept");
+    assertClosed(stranger(server), ROOT, ROOT + "/a", ROOT + "/a/b");
+    Awaitility.await().atMost(TestTimeout.AFTER).untilAsserted(this::assertFilesArePrivate);
+  }
+
+  private void assertFilesArePrivate() throws IOException {
     for (Path file : files()) {
       assertThat(PosixFilePermissions.toString(Files.getPosixFilePermissions(file)))
           .as(file.toString())
           .isEqualTo(Files.isDirectory(file) ? "rwx------" : "rw-------");
     }
-    ZooKeeperStore store = node(ZooKeeperOptions.of(server, ROOT));
-
-    assertThat(store.read("/a/b").join().orElseThrow().data().text()).isEqualTo("kept");
-    assertClosed(stranger(server), ROOT, ROOT + "/a", ROOT + "/a/b");
   }
 
   @Test

@@ -161,8 +161,12 @@ public final class ClusterAdminOperations {
    */
   public FencingPolicyStatus fencing() throws IOException {
     return FencingPolicyStatus.of(
-            Await.response(membership.diagnostics(), "the rule for fencing"), names::nameOf)
-        .withOptOut(new FencingOptOut(membership.store()).isSet());
+        Await.response(membership.diagnostics(), "the rule for fencing"), names::nameOf);
+  }
+
+  /** Returns whether the cluster has {@code fence: none}, and so accepts any member. */
+  public boolean hasOptedOutOfFencing() throws IOException {
+    return new FencingOptOut(membership.store()).isSet();
   }
 
   private String describeOrThrow(ServiceResult result) throws IOException {

@@ -1,6 +1,5 @@
 package io.mirrorctl.node.cluster;
 
-import com.fasterxml.jackson.annotation.JsonInclude;
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.dlm.member.Diagnostics;
 import io.mirrorctl.dlm.member.Diagnostics.Agent;
@@ -16,30 +15,11 @@ import java.util.function.IntFunction;
  * @param unknown the nodes that are up but do not report whether they have a fence command, such as
  *     nodes of the first release. Such a node waits for fencing only if it has a fence command of
  *     its own
- * @param optedOut whether the cluster allows members that nothing fences
  */
-public record FencingPolicyStatus(
-    boolean required,
-    List<String> nodes,
-    List<String> unknown,
-    @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean optedOut) {
+public record FencingPolicyStatus(boolean required, List<String> nodes, List<String> unknown) {
   public FencingPolicyStatus {
     nodes = ImmutableList.copyOf(nodes);
     unknown = ImmutableList.copyOf(unknown);
-  }
-
-  /** Creates a report on a cluster that has not opted out of fencing. */
-  public FencingPolicyStatus(boolean required, List<String> nodes, List<String> unknown) {
-    this(required, nodes, unknown, false);
-  }
-
-  FencingPolicyStatus withOptOut(boolean set) {
-    return new FencingPolicyStatus(required, nodes, unknown, set);
-  }
-
-  /** Returns whether an array may use members whose storage cannot reject a dead node. */
-  public boolean allowsAnyMember() {
-    return required || optedOut;
   }
 
   static FencingPolicyStatus of(Diagnostics diagnostics, IntFunction<String> names) {
@@ -52,7 +32,7 @@ public record FencingPolicyStatus(
   /** Returns the report as human-readable text. */
   public String text() {
     if (!required) {
-      return optedOut ? "none, so a paused node can overwrite newer data" : "not required";
+      return "not required";
     }
     String who =
         nodes.isEmpty()

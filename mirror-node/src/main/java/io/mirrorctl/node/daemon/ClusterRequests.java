@@ -46,6 +46,12 @@ interface ClusterRequests {
   record Fencing() implements Query<FencingPolicyStatus> {}
 
   /**
+   * Reports whether the cluster has {@code fence: none}. Nodes of 0.6 do not support this request.
+   */
+  @JsonTypeName("fencing-opt-out")
+  record OptedOutOfFencing() implements Query<Boolean> {}
+
+  /**
    * Reports the quorum owner, the arbiters and the latest membership change. Nodes of the first
    * release do not support this request.
    */

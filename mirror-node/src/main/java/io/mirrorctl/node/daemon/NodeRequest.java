@@ -91,6 +91,7 @@ public sealed interface NodeRequest<A>
           ClusterRequests.AwayNodes,
           ClusterRequests.OkToStop,
           ClusterRequests.Fencing,
+          ClusterRequests.OptedOutOfFencing,
           ClusterRequests.Quorum,
           ClusterRequests.Locks,
           ClientRequests.Clients,

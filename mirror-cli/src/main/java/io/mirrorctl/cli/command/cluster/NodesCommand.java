@@ -22,6 +22,8 @@ import picocli.CommandLine.Command;
 /** The {@code nodes} command, which shows the nodes of the cluster. */
 @Command(name = "nodes", description = "Show the nodes of the cluster.")
 public class NodesCommand extends NodeSubcommand {
+  private static final String UNFENCED = "none, so a paused node can overwrite newer data";
+
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     ClusterMembers members = send(console, new NodeRequest.Members());
@@ -29,6 +31,7 @@ public class NodesCommand extends NodeSubcommand {
         report(
             members,
             sendIfAvailable(new NodeRequest.Fencing()),
+            sendIfAvailable(new NodeRequest.OptedOutOfFencing()).orElse(false),
             sendIfAvailable(new NodeRequest.Quorum()),
             sendIfAvailable(new NodeRequest.AwayNodes())));
     return ExitCode.DONE;
@@ -51,12 +54,14 @@ public class NodesCommand extends NodeSubcommand {
    * Builds the report.
    *
    * @param fencing the fencing state, or empty if the node does not report it
+   * @param optedOut whether the cluster has {@code fence: none}
    * @param quorum the quorum state, or empty if the node does not report it
    * @param offlineNodes the absent nodes, or empty if the node does not report them
    */
   private static CommandOutputReport report(
       ClusterMembers members,
       Optional<FencingPolicyStatus> fencing,
+      boolean optedOut,
       Optional<QuorumReport> quorum,
       Optional<List<OfflineNode>> offlineNodes) {
     CommandOutputReport.Builder report =
@@ -65,7 +70,10 @@ public class NodesCommand extends NodeSubcommand {
             .field("self", "This node", members.self())
             .field("state", "State", members.state())
             .field("epoch", "Epoch", members.epoch());
-    fencing.ifPresent(rule -> report.text("Fencing", rule.text()).group("fencing", fencing(rule)));
+    fencing.ifPresent(rule ->
+        report
+            .text("Fencing", optedOut && !rule.required() ? UNFENCED : rule.text())
+            .group("fencing", fencing(rule, optedOut)));
     quorum.ifPresent(agreement -> addQuorum(report, agreement));
     report
         .text("ZooKeeper", usageText(members.zookeeper()))
@@ -124,12 +132,12 @@ public class NodesCommand extends NodeSubcommand {
                 .build());
   }
 
-  private static CommandOutputReport fencing(FencingPolicyStatus fencing) {
+  private static CommandOutputReport fencing(FencingPolicyStatus fencing, boolean optedOut) {
     return CommandOutputReport.builder()
         .data("required", fencing.required())
         .data("nodes", fencing.nodes())
         .data("unknown", fencing.unknown())
-        .data("optedOut", fencing.optedOut())
+        .data("optedOut", optedOut)
         .build();
   }
 

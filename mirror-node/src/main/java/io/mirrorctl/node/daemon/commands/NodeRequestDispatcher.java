@@ -252,6 +252,7 @@ public final class NodeRequestDispatcher {
       case NodeRequest.AwayNodes _ -> membership().offlineNodes();
       case NodeRequest.OkToStop _ -> stopCheck.run(status());
       case NodeRequest.Fencing _ -> membership().operations().fencing();
+      case NodeRequest.OptedOutOfFencing _ -> membership().operations().hasOptedOutOfFencing();
       case NodeRequest.Quorum _ -> membership().operations().quorum();
       case NodeRequest.Locks r -> waitReports.locks(r.array());
       case NodeRequest.Why r -> waitReports.blockedOperations(r.array());

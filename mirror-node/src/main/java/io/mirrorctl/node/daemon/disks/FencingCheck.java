@@ -62,7 +62,9 @@ public final class FencingCheck {
 
   private static void refuse(Optional<String> unfenced, ClusterMembership cluster)
       throws IOException {
-    if (unfenced.isPresent() && !cluster.operations().fencing().allowsAnyMember()) {
+    if (unfenced.isPresent()
+        && !cluster.operations().fencing().required()
+        && !cluster.operations().hasOptedOutOfFencing()) {
       throw new CommandException(
           ExitCode.PROTECTED,
           ("nothing fences %s, so a node that was paused could overwrite newer data on it. Export"
