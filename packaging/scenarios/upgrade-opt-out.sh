@@ -40,6 +40,6 @@ upgrade_opt_out() {
   shut_down h1
   boot h1
   await_redundancy h1
-  prints 'nbd.*iscsi' on h1 'mirrorctl status'
+  prints 'insecure: iscsi, nbd' on h1 'mirrorctl status'
   on h1 'mirrorctl attach vol --nbd nbd://h1 --at /data --mkfs ext4 --wait; mirrorctl upgrade | grep "Nothing needed"'
 }
