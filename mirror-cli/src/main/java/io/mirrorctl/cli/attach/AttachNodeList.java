@@ -138,14 +138,22 @@ record AttachNodeList(List<NbdUri> nodes, NbdClientTls tls) {
     return new FailoverConfig.Nodes(nodes, tls);
   }
 
-  /** Returns the URI of an array at a node's address or URL. */
+  /**
+   * Returns the URI of an array at a node's address or URL. The path of a socket becomes absolute,
+   * because the attachment runs in another directory.
+   */
   static NbdUri uri(String address, String array) {
     if (NbdUri.hasNbdScheme(address)) {
       NbdUri uri = NbdUri.parse(address);
       return new NbdUri(
-          uri.tls(), uri.address(), array, uri.tlsHostname(), false, uri.localSocket());
+          uri.tls(),
+          uri.address().fromAnywhere(),
+          array,
+          uri.tlsHostname(),
+          false,
+          uri.localSocket());
     }
-    Endpoint endpoint = Endpoint.parse(address);
+    Endpoint endpoint = Endpoint.parse(address).fromAnywhere();
     if (endpoint instanceof Endpoint.Tcp(String host, int port) && host.isEmpty()) {
       endpoint = new Endpoint.Tcp("localhost", port);
     }
