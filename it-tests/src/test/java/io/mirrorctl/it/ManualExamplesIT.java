@@ -36,8 +36,12 @@ class ManualExamplesIT {
   private static final Pattern INSERTED =
       Pattern.compile("<!-- steps: (\\S+), from \"(.*)\" to \"(.*)\" -->");
 
-  /** The address that replaces 127.0.0.1, whose ports other tests may use. */
-  private static final String LOOPBACK_ADDRESS = "127.7.1.1";
+  private static final long PROCESS = ProcessHandle.current().pid();
+
+  /** Addresses whose ports neither another test nor another run of this one uses. */
+  private static final String NET = "127.%d.%d.".formatted(200 + PROCESS / 256 % 50, PROCESS % 256);
+
+  private static final String LOOPBACK_ADDRESS = NET + "100";
 
   /** The output that varies between runs. Only this output may differ from the document. */
   private static final Pattern VARIABLE_OUTPUT =
@@ -172,7 +176,7 @@ class ManualExamplesIT {
     Path file =
         Files.writeString(
             directory.resolve("typed.sh"),
-            script + commands.replace("127.0.0.1", LOOPBACK_ADDRESS));
+            script + commands.replace("127.0.0.1", LOOPBACK_ADDRESS).replace("127.7.0.", NET));
 
     return Tool.of("bash", file)
         .directory(disks)
@@ -181,7 +185,8 @@ class ManualExamplesIT {
         .out()
         .replaceAll(KILLED_JOB, "")
         .replace(disks.toString(), "/disks")
-        .replace(LOOPBACK_ADDRESS, "127.0.0.1");
+        .replace(LOOPBACK_ADDRESS, "127.0.0.1")
+        .replace(NET, "127.7.0.");
   }
 
   private static String mark(Step step) {
