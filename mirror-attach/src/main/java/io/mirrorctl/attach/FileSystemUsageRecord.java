@@ -36,7 +36,7 @@ record FileSystemUsageRecord(String binding, long timeMillis, List<FileSystemUsa
       put(values, i + ".inodes", usage.inodes());
     }
     Path temporary = file.resolveSibling(file.getFileName() + ".new");
-    try (var writer = Files.newBufferedWriter(PrivateFiles.writeString(temporary, ""))) {
+    try (var writer = Files.newBufferedWriter(PrivateFiles.createIfMissing(temporary))) {
       values.store(writer, null);
     }
     Files.move(temporary, file, StandardCopyOption.ATOMIC_MOVE);

@@ -1,10 +1,10 @@
 package io.mirrorctl.attach;
 
-import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.ListeningSocket;
+import io.mirrorctl.net.PrivateSocket;
 import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -71,7 +71,7 @@ final class WritebackRequestSocket implements Closeable {
     Files.deleteIfExists(path);
     ServerSocketChannel listener = ServerSocketChannel.open(StandardProtocolFamily.UNIX);
     try {
-      PrivateFiles.bind(listener, path, 0);
+      PrivateSocket.bind(listener, path, 0);
     } catch (IOException e) {
       listener.close();
       throw new IOException("cannot listen at %s: %s".formatted(path, e.getMessage()), e);

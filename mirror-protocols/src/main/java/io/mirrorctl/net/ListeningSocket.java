@@ -2,7 +2,6 @@ package io.mirrorctl.net;
 
 import com.google.common.net.HostAndPort;
 import com.google.common.net.InetAddresses;
-import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.core.env.Env;
 import java.io.Closeable;
@@ -162,12 +161,12 @@ public final class ListeningSocket implements Closeable {
     ServerSocketChannel socket = ServerSocketChannel.open(StandardProtocolFamily.UNIX);
     try {
       try {
-        PrivateFiles.bind(socket, path, BACKLOG);
+        PrivateSocket.bind(socket, path, BACKLOG);
       } catch (BindException e) {
         if (!removeStale(path)) {
           throw e;
         }
-        PrivateFiles.bind(socket, path, BACKLOG);
+        PrivateSocket.bind(socket, path, BACKLOG);
       }
       return new ListeningSocket(socket, unix, List.of(), false, fileKey(path));
     } catch (IOException | RuntimeException e) {

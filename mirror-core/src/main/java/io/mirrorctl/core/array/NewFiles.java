@@ -45,7 +45,7 @@ public record NewFiles(List<Path> files, long fileBytes, long arrayBytes, long c
     List<BlockDevice> disks = new ArrayList<>();
     try {
       for (Path path : files) {
-        PrivateFiles.open(path).close();
+        PrivateFiles.createIfMissing(path);
         try (var file = new RandomAccessFile(path.toFile(), "rw")) {
           file.setLength(fileBytes);
         }

@@ -4,10 +4,7 @@ import com.google.common.collect.ImmutableSet;
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
-import java.net.UnixDomainSocketAddress;
 import java.nio.channels.FileChannel;
-import java.nio.channels.ServerSocketChannel;
-import java.nio.channels.SocketChannel;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
@@ -18,8 +15,8 @@ import java.util.HashSet;
 import java.util.Set;
 
 /**
- * Creates files, directories and sockets that only their owner can access, whatever the umask is. A
- * file or directory that already exists keeps its mode.
+ * Creates files and directories that only their owner can access, whatever the umask is. A file or
+ * directory that already exists keeps its mode.
  */
 public final class PrivateFiles {
   private static final System.Logger LOG = System.getLogger(PrivateFiles.class.getName());
@@ -48,11 +45,17 @@ public final class PrivateFiles {
     return FileChannel.open(file, writing(more), FILE);
   }
 
+  /** Creates an empty file unless it exists. */
+  @CanIgnoreReturnValue
+  public static Path createIfMissing(Path file) throws IOException {
+    open(file).close();
+    return file;
+  }
+
   /** Creates or overwrites a file with UTF-8 text. */
   @CanIgnoreReturnValue
   public static Path writeString(Path file, String text) throws IOException {
-    open(file).close();
-    return Files.writeString(file, text);
+    return Files.writeString(createIfMissing(file), text);
   }
 
   private static Set<StandardOpenOption> writing(StandardOpenOption... more) {
@@ -60,22 +63,6 @@ public final class PrivateFiles {
         .add(StandardOpenOption.CREATE, StandardOpenOption.WRITE)
         .add(more)
         .build();
-  }
-
-  /** Binds a blocking channel to a new Unix socket. */
-  public static void bind(ServerSocketChannel channel, Path path, int backlog) throws IOException {
-    channel.bind(UnixDomainSocketAddress.of(path), backlog);
-    Set<PosixFilePermission> initial = Files.getPosixFilePermissions(path);
-    Files.setPosixFilePermissions(path, FILE.value());
-    if (initial.contains(PosixFilePermission.GROUP_WRITE)
-        || initial.contains(PosixFilePermission.OTHERS_WRITE)) {
-      // Java cannot set the mode before it listens, so another user may have connected.
-      channel.configureBlocking(false);
-      for (SocketChannel early = channel.accept(); early != null; early = channel.accept()) {
-        early.close();
-      }
-      channel.configureBlocking(true);
-    }
   }
 
   /** Calls {@link #restrictMember(Path)} if a new member is a local disk. */

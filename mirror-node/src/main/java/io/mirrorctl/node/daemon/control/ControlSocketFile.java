@@ -8,6 +8,7 @@ import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.ListeningSocket;
+import io.mirrorctl.net.PrivateSocket;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
@@ -178,7 +179,7 @@ public final class ControlSocketFile implements Closeable {
   private static ServerSocketChannel bind(Path path) throws IOException {
     ServerSocketChannel channel = ServerSocketChannel.open(StandardProtocolFamily.UNIX);
     try {
-      PrivateFiles.bind(channel, path, BACKLOG);
+      PrivateSocket.bind(channel, path, BACKLOG);
       return channel;
     } catch (IOException | RuntimeException e) {
       channel.close();
