@@ -1,5 +1,6 @@
 package io.mirrorctl.it;
 
+import java.nio.ByteBuffer;
 import static io.mirrorctl.nbd.ExclusiveClientAttachLock.PERMANENT_REFUSAL;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
@@ -86,7 +87,17 @@ class SharingReleasesIT {
           .atMost(TestTimeout.AFTER)
           .untilAsserted(() ->
               assertThatThrownBy(() -> attach(old, true)).hasMessageContaining(PERMANENT_REFUSAL));
-      eventually(() -> attach(old, false)).detach();
+      NbdDevice last = eventually(() -> attach(old, false));
+assertThatThrownBy(() -> NbdDevice.connect(current, CONFIG, Env.system())).hasMessageContaining("the export is read-only");
+last.detach();
+
+try (NbdDevice other = eventually(() -> NbdDevice.connect(current, CONFIG, Env.system()))) {
+attach(old, false).detach();
+eventually(() -> NbdDevice.connect(current, CONFIG, Env.system())).close();
+other.write(0, ByteBuffer.allocate(4096));
+assertRefused(() -> attach(old, false));
+}
+eventually(() -> attach(old, false)).detach();
     }
   }
 

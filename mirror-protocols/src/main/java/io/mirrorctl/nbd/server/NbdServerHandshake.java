@@ -121,7 +121,7 @@ final class NbdServerHandshake {
    * @throws ProtocolViolation if the peer does not speak NBD or must be rejected
    */
   boolean run() throws IOException, InterruptedException {
-    access.checkAddress(transport.socket());
+    access.checkAddress(transport.socket(), tls.needsCertificate());
     greet();
     while (true) {
       if (!input.await(1)) {

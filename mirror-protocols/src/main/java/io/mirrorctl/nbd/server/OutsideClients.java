@@ -22,7 +22,7 @@ import java.util.UUID;
  * The clients that may use some arrays of a node without being hosts of its cluster; see
  * docs/clients.md. The servers trust exactly the listed certificates, and not their authorities.
  *
- * <p>Such a client may have any address. A connection from an address that no host has is therefore
+ * <p>Such a client may have any address. A connection from an address that is not listed is therefore
  * a <i>stranger</i> until its TLS handshake is complete. The number of strangers is limited, so
  * that they cannot use up the connections of the hosts.
  *
@@ -92,7 +92,11 @@ public final class OutsideClients {
     revoked.forEach(peer -> peer.disconnect("closed because the client has been revoked"));
   }
 
-  boolean isHostAddress(PeerSocket socket) throws IOException {
+  boolean restrictsHosts() {
+return !hostAddresses.isEmpty();
+}
+
+boolean isHostAddress(PeerSocket socket) throws IOException {
     return socket.isAllowedBy(hostAddresses);
   }
 
@@ -136,7 +140,7 @@ public final class OutsideClients {
     return Optional.ofNullable(rights);
   }
 
-  synchronized void onClosed(PeerAccess peer) {
+  synchronized void forget(PeerAccess peer) {
     strangers.remove(peer);
     connected.remove(peer);
   }

@@ -82,7 +82,11 @@ final class ServerTls {
     return settings.mode() == NbdTls.Mode.REQUIRE;
   }
 
-  /** Records that a client uses an export without TLS, until {@link #onClosed} is called. */
+  boolean needsCertificate() {
+return isRequired() && settings.clientAuthority().isPresent();
+}
+
+/** Records that a client uses an export without TLS, until {@link #onClosed} is called. */
   void onPlainSession(NbdServerConnection connection, String description) {
     plainClients.put(connection, description);
   }

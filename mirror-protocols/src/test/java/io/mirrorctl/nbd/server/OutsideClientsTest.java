@@ -1,5 +1,7 @@
 package io.mirrorctl.nbd.server;
 
+import org.junit.jupiter.params.provider.ValueSource;
+import org.junit.jupiter.params.ParameterizedTest;
 import static io.mirrorctl.nbd.NbdProtocolConstants.REP_ACK;
 import static io.mirrorctl.nbd.NbdProtocolConstants.REP_ERR_POLICY;
 import static io.mirrorctl.nbd.NbdProtocolConstants.REP_ERR_UNKNOWN;
@@ -350,9 +352,10 @@ class OutsideClientsTest {
     }
   }
 
-  @Test
-  void strangersNeitherAccumulateNorDisplaceThoseOfOtherAddresses() throws IOException {
-    exports.outsideClients().restrictHostsTo(ELSEWHERE);
+  @ParameterizedTest
+@ValueSource(booleans = {true, false})
+void strangersNeitherAccumulateNorDisplaceThoseOfOtherAddresses(boolean hasAddressList) throws IOException {
+exports.outsideClients().restrictHostsTo(hasAddressList ? ELSEWHERE : List.of());
     List<Socket> idle = new ArrayList<>();
     try (RawClient slow = RawClient.greeted(address)) {
       for (int i = 0; i < OutsideClients.MAX_STRANGERS; i++) {
