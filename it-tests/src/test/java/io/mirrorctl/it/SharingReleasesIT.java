@@ -1,6 +1,5 @@
 package io.mirrorctl.it;
 
-import java.nio.ByteBuffer;
 import static io.mirrorctl.nbd.ExclusiveClientAttachLock.PERMANENT_REFUSAL;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
@@ -18,6 +17,7 @@ import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.nbd.client.SharingClient;
 import java.io.IOException;
+import java.nio.ByteBuffer;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -88,16 +88,17 @@ class SharingReleasesIT {
           .untilAsserted(() ->
               assertThatThrownBy(() -> attach(old, true)).hasMessageContaining(PERMANENT_REFUSAL));
       NbdDevice last = eventually(() -> attach(old, false));
-assertThatThrownBy(() -> NbdDevice.connect(current, CONFIG, Env.system())).hasMessageContaining("the export is read-only");
-last.detach();
+      assertThatThrownBy(() -> NbdDevice.connect(current, CONFIG, Env.system()))
+          .hasMessageContaining("the export is read-only");
+      last.detach();
 
-try (NbdDevice other = eventually(() -> NbdDevice.connect(current, CONFIG, Env.system()))) {
-attach(old, false).detach();
-eventually(() -> NbdDevice.connect(current, CONFIG, Env.system())).close();
-other.write(0, ByteBuffer.allocate(4096));
-assertRefused(() -> attach(old, false));
-}
-eventually(() -> attach(old, false)).detach();
+      try (NbdDevice other = eventually(() -> NbdDevice.connect(current, CONFIG, Env.system()))) {
+        attach(old, false).detach();
+        eventually(() -> NbdDevice.connect(current, CONFIG, Env.system())).close();
+        other.write(0, ByteBuffer.allocate(4096));
+        assertRefused(() -> attach(old, false));
+      }
+      eventually(() -> attach(old, false)).detach();
     }
   }
 

@@ -22,9 +22,9 @@ import java.util.UUID;
  * The clients that may use some arrays of a node without being hosts of its cluster; see
  * docs/clients.md. The servers trust exactly the listed certificates, and not their authorities.
  *
- * <p>Such a client may have any address. A connection from an address that is not listed is therefore
- * a <i>stranger</i> until its TLS handshake is complete. The number of strangers is limited, so
- * that they cannot use up the connections of the hosts.
+ * <p>Such a client may have any address. A connection from an address that is not listed is
+ * therefore a <i>stranger</i> until its TLS handshake is complete. The number of strangers is
+ * limited, so that they cannot use up the connections of the hosts.
  *
  * <p>Threading: thread-safe.
  */
@@ -93,10 +93,10 @@ public final class OutsideClients {
   }
 
   boolean restrictsHosts() {
-return !hostAddresses.isEmpty();
-}
+    return !hostAddresses.isEmpty();
+  }
 
-boolean isHostAddress(PeerSocket socket) throws IOException {
+  boolean isHostAddress(PeerSocket socket) throws IOException {
     return socket.isAllowedBy(hostAddresses);
   }
 

@@ -58,7 +58,7 @@ final class PeerAccess {
   /** The limits of the peer; empty for a host. */
   private Optional<Rights> limits = Optional.empty();
 
-private boolean mayBeHost;
+  private boolean mayBeHost;
 
   /**
    * Creates the access of a new connection.
@@ -71,22 +71,22 @@ private boolean mayBeHost;
   }
 
   /**
- * Checks the address of the peer, before the server sends anything.
- *
- * @param needsCertificate whether the server accepts only peers with a certificate
- */
-void checkAddress(PeerSocket socket, boolean needsCertificate) throws IOException {
-OutsideClients clients = exports.outsideClients();
-mayBeHost = clients.isHostAddress(socket);
-boolean isAnybody = needsCertificate && socket.peerPort() >= 0 && !clients.restrictsHosts();
-if ((!mayBeHost || isAnybody) && clients.addStranger(this, socket.peerAddress())) {
-limits = Optional.of(NO_RIGHTS);
-} else if (!mayBeHost) {
-throw new ProtocolViolation(NOT_ALLOWED);
-}
-}
+   * Checks the address of the peer, before the server sends anything.
+   *
+   * @param needsCertificate whether the server accepts only peers with a certificate
+   */
+  void checkAddress(PeerSocket socket, boolean needsCertificate) throws IOException {
+    OutsideClients clients = exports.outsideClients();
+    mayBeHost = clients.isHostAddress(socket);
+    boolean isAnybody = needsCertificate && socket.peerPort() >= 0 && !clients.restrictsHosts();
+    if ((!mayBeHost || isAnybody) && clients.addStranger(this, socket.peerAddress())) {
+      limits = Optional.of(NO_RIGHTS);
+    } else if (!mayBeHost) {
+      throw new ProtocolViolation(NOT_ALLOWED);
+    }
+  }
 
-/** Returns whether the peer has neither a listed address nor a certificate yet. */
+  /** Returns whether the peer has neither a listed address nor a certificate yet. */
   boolean isStranger() {
     return limits.equals(Optional.of(NO_RIGHTS));
   }
@@ -102,10 +102,12 @@ throw new ProtocolViolation(NOT_ALLOWED);
       limits = rights;
     } else if (!isOfHost.getAsBoolean()) {
       throw new ProtocolViolation("TLS: the certificate of the resumed session is no longer valid");
-    } else if (!mayBeHost) { throw new ProtocolViolation("the certificate belongs to a host, but " + NOT_ALLOWED); } else {
-limits = Optional.empty();
-exports.outsideClients().forget(this);
-}
+    } else if (!mayBeHost) {
+      throw new ProtocolViolation("the certificate belongs to a host, but " + NOT_ALLOWED);
+    } else {
+      limits = Optional.empty();
+      exports.outsideClients().forget(this);
+    }
   }
 
   boolean allowsOption(int option) {

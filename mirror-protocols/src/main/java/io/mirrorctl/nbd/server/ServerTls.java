@@ -83,10 +83,10 @@ final class ServerTls {
   }
 
   boolean needsCertificate() {
-return isRequired() && settings.clientAuthority().isPresent();
-}
+    return isRequired() && settings.clientAuthority().isPresent();
+  }
 
-/** Records that a client uses an export without TLS, until {@link #onClosed} is called. */
+  /** Records that a client uses an export without TLS, until {@link #onClosed} is called. */
   void onPlainSession(NbdServerConnection connection, String description) {
     plainClients.put(connection, description);
   }

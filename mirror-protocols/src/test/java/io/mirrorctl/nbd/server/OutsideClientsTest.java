@@ -1,7 +1,5 @@
 package io.mirrorctl.nbd.server;
 
-import org.junit.jupiter.params.provider.ValueSource;
-import org.junit.jupiter.params.ParameterizedTest;
 import static io.mirrorctl.nbd.NbdProtocolConstants.REP_ACK;
 import static io.mirrorctl.nbd.NbdProtocolConstants.REP_ERR_POLICY;
 import static io.mirrorctl.nbd.NbdProtocolConstants.REP_ERR_UNKNOWN;
@@ -52,6 +50,8 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /** Tests what a server tells a client with a listed certificate, option by option. */
 @Tag("slow")
@@ -353,9 +353,10 @@ class OutsideClientsTest {
   }
 
   @ParameterizedTest
-@ValueSource(booleans = {true, false})
-void strangersNeitherAccumulateNorDisplaceThoseOfOtherAddresses(boolean hasAddressList) throws IOException {
-exports.outsideClients().restrictHostsTo(hasAddressList ? ELSEWHERE : List.of());
+  @ValueSource(booleans = {true, false})
+  void strangersNeitherAccumulateNorDisplaceThoseOfOtherAddresses(boolean hasAddressList)
+      throws IOException {
+    exports.outsideClients().restrictHostsTo(hasAddressList ? ELSEWHERE : List.of());
     List<Socket> idle = new ArrayList<>();
     try (RawClient slow = RawClient.greeted(address)) {
       for (int i = 0; i < OutsideClients.MAX_STRANGERS; i++) {

@@ -100,14 +100,14 @@ class TransientFaultReportingTest {
     });
     server.exports.add("vol", disk, "");
 
-    try (NbdDevice host = attach()) {
-      assertThat(catchThrowableOfType(DeviceException.class, () -> write(host)).failure())
-          .isEqualTo(expected);
-    }
     try (NbdDevice other =
         NbdDevice.connect(NbdUri.parse(server.uri("vol")), CONFIG, StallTolerantClock.env())) {
       assertThat(catchThrowableOfType(DeviceException.class, () -> write(other)).failure())
           .isEqualTo(IoFailure.MEDIUM);
+    }
+    try (NbdDevice host = attach()) {
+      assertThat(catchThrowableOfType(DeviceException.class, () -> write(host)).failure())
+          .isEqualTo(expected);
     }
   }
 
