@@ -3,6 +3,7 @@ package io.mirrorctl.it;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.net.HostAndPort;
+import io.mirrorctl.nbd.TestTls;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.net.Socket;
@@ -62,7 +63,11 @@ class AllowListsIT {
 
   @Test
   void initiatorsWithAListOfTheirOwnCannotUseNbd() throws IOException {
-    try (NodeProcess node = start("allow: %s\niscsi-allow: [%s]\n".formatted(HOST, INITIATOR))) {
+    String tls =
+        "tls-ca: %1$s/ca-cert.pem\ntls-cert: %1$s/client-cert.pem\ntls-key: %1$s/client-key.pem\n"
+            .formatted(TestTls.directory());
+    try (NodeProcess node =
+        start(tls + "allow: %s\niscsi-allow: [%s]\n".formatted(HOST, INITIATOR))) {
       assertThat(admitted(node, "nbd")).containsExactly(HOST);
       assertThat(admitted(node, "iscsi")).containsExactly(INITIATOR);
     }
@@ -70,7 +75,7 @@ class AllowListsIT {
 
   @Test
   void aSingleListAppliesToBothProtocols() throws IOException {
-    try (NodeProcess node = start("allow: " + HOST)) {
+    try (NodeProcess node = start("insecure: nbd\nallow: " + HOST)) {
       assertThat(admitted(node, "nbd")).containsExactly(HOST);
       assertThat(admitted(node, "iscsi")).containsExactly(HOST);
     }

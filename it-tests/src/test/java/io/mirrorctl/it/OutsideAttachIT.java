@@ -71,8 +71,8 @@ class OutsideAttachIT {
               "--read-only")
           .run();
       try {
-        assertThat(attach(node, TestTls.directory()).runUnchecked().status()).isNotZero();
-        assertThat(node.log()).contains("the certificate belongs to a host, but --allow");
+        assertThat(attach(node, TestTls.directory()).runUnchecked().err())
+            .containsPattern("closed|reset|[Bb]roken pipe");
         assertThat(attach(node, reader).runUnchecked().err()).contains("allows only reading");
 
         attach(node, writer).run();

@@ -77,19 +77,17 @@ public final class OutsideClients {
 
   /** Replaces the list of certificates, and closes the connections whose rights have changed. */
   public void replace(Map<String, Rights> rightsByFingerprint) {
-    List<PeerAccess> revoked;
+    Map<PeerAccess, Admitted> peers;
     synchronized (this) {
       byFingerprint = Map.copyOf(rightsByFingerprint);
-      revoked =
-          connected.entrySet().stream()
-              .filter(one ->
-                  !one.getValue()
-                      .rights()
-                      .equals(rightsByFingerprint.get(one.getValue().fingerprint())))
-              .map(Map.Entry::getKey)
-              .toList();
+      peers = Map.copyOf(connected);
     }
-    revoked.forEach(peer -> peer.disconnect("closed because the client has been revoked"));
+    peers.forEach((peer, admitted) -> {
+      if (!admitted.rights().equals(rightsByFingerprint.get(admitted.fingerprint()))) {
+        peer.disconnect(
+            "closed because the client %s has been revoked".formatted(admitted.rights().client()));
+      }
+    });
   }
 
   boolean restrictsHosts() {
