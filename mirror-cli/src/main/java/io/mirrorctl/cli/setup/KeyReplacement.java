@@ -45,24 +45,28 @@ final class KeyReplacement {
   /**
    * Checks the pass, if any, that a joined file has brought, or that {@code --new-key} asks for.
    *
-   * @param running the settings that are installed
+   * @param state what is installed
    * @return the settings to install
    * @throws CommandException if the pass is not safe now
    */
   HostSetupSettings begin(
-      HostSetupSettings settings,
-      HostSetupSettings running,
-      boolean newKey,
-      boolean force,
-      boolean dryRun)
+      HostSetupSettings settings, SetupState state, boolean newKey, boolean force, boolean dryRun)
       throws IOException, InterruptedException {
     ClusterDefinition cluster = settings.cluster().orElseThrow();
     ClusterKeys keys = cluster.keys();
+    HostSetupSettings running = state.settings();
     ClusterKeys installed = running.cluster().orElseThrow().keys();
     if (!keys.progress().equals(installed.progress())) {
       inPass = true;
       // A host that is further behind is locked out, so nothing depends on its services.
       if (keys.step() <= installed.step() + 1) {
+        checkRestart(running);
+      }
+      return settings;
+    }
+    if (keys.step() > 0 && wasInterrupted(settings, newKey)) {
+      inPass = true;
+      if (!state.pendingRestarts().isEmpty()) {
         checkRestart(running);
       }
       return settings;
@@ -75,10 +79,6 @@ final class KeyReplacement {
       throw new CommandException(
           ExitCode.PROTECTED,
           "this host still serves clients without TLS, so a new key would lock out nobody; first finish mirrorctl upgrade on all hosts");
-    }
-    KeyRecord reported = record.read();
-    if (keys.step() > 0 && !reported.progressOf(settings.name()).equals(keys.progress())) {
-      return settings; // The last pass was interrupted.
     }
     restart.require(REFUSAL, () -> obstacles(settings, record.read()));
     if (keys.pass() == 1 && !force && !settings.witness() && !restart.isNodeStopped()) {
@@ -95,6 +95,21 @@ final class KeyReplacement {
         next.authority().equals(keys.authority())
             ? settings.identity()
             : next.authority().issue(settings.self()));
+  }
+
+  private boolean wasInterrupted(HostSetupSettings settings, boolean mustKnow)
+      throws IOException, InterruptedException {
+    try {
+      return !record
+          .read()
+          .progressOf(settings.name())
+          .equals(settings.cluster().orElseThrow().keys().progress());
+    } catch (IOException e) {
+      if (mustKnow) {
+        throw e;
+      }
+      return false; // The operator may be running setup to repair ZooKeeper.
+    }
   }
 
   private static List<String> obstacles(HostSetupSettings settings, KeyRecord reported) {

@@ -256,7 +256,7 @@ public final class SetupCommand extends Subcommand {
     }
     KeyReplacement keys = keyReplacement(console);
     if (member.isPresent()) {
-      settings = keys.begin(settings, member.get(), options.newKey, force, dryRun.isGiven());
+      settings = keys.begin(settings, state.orElseThrow(), options.newKey, force, dryRun.isGiven());
     }
     boolean majority = hasMajority(settings, true) && !returnsAfterDrop(settings, member);
     List<HostSetupSettings.Export> before =
@@ -422,7 +422,8 @@ public final class SetupCommand extends Subcommand {
     } else if (!options.hosts.isEmpty() && !before.equals(settings.cluster())) {
       lines.add("On each host that still has the old host list, one at a time, run:");
       lines.add(
-          "  mirrorctl setup --hosts %s".formatted(settings.cluster().orElseThrow().hostList()));
+          "  mirrorctl setup --hosts %s%s"
+              .formatted(settings.cluster().orElseThrow().hostList(), force ? " --force" : ""));
     } else if (previous
         .filter(old -> !old.pools().replacedIn(settings.pools()).isEmpty())
         .isPresent()) {
