@@ -95,7 +95,7 @@ public final class ClientCommand extends NodeRequestCommandGroup {
               .field("directory", "Directory", path.toString())
               .field("nodes", "Nodes", urls, String.join(" ", urls))
               .line(
-                  "Move the directory to the client, and keep it private. Use it with QEMU's tls-creds-x509, libnbd's tls-certificates, or mirrorctl attach --disk-tls-dir.")
+                  "Move the directory to the client, and keep it private. Use it with QEMU's tls-creds-x509, libnbd's tls-certificates, or the option --disk-tls-dir of attach.")
               .build());
       return ExitCode.DONE;
     }

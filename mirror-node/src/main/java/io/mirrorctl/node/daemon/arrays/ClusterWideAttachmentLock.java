@@ -63,7 +63,8 @@ public final class ClusterWideAttachmentLock implements ExclusiveClientAttachLoc
 
   private static final String RESOURCE = "attached";
   private static final String WRITTEN_ELSEWHERE =
-      WRITTEN_BY_OTHERS + " (mirrorctl locks shows its node in mode PR)";
+      WRITTEN_BY_OTHERS
+          + " (to find its node, look for the mode PR in the output of mirrorctl locks)";
   private static final String NO_ZOOKEEPER = "ZooKeeper does not answer";
   private static final int NAME_BYTES = ValueBlock.BYTES - 3 * Long.BYTES;
   private static final Duration SHARER_WAIT = Duration.ofMillis(250);
