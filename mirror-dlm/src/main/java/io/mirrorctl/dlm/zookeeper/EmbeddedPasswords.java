@@ -5,6 +5,7 @@ import static java.util.Objects.requireNonNull;
 import com.google.common.net.InetAddresses;
 import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.StateHome;
 import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import java.io.IOException;
@@ -12,6 +13,7 @@ import java.lang.System.Logger.Level;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
+import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -32,10 +34,49 @@ final class EmbeddedPasswords {
   /** The targets of the {@link TcpProxy} instances of this process, by their own address. */
   private static final Map<String, String> PROXIES = new ConcurrentHashMap<>();
 
+  /**
+   * The prefix of a placeholder, which cannot be mistaken for credentials because it has no colon.
+   */
+  private static final String STARTING = "starting ";
+
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(20);
+  private static final long MAX_START_MILLIS = 60_000;
+
   private EmbeddedPasswords() {}
 
-  /** Returns the {@code name:password} of the server at {@code host:port}, if it is embedded. */
-  static Optional<String> find(String server) {
+  /**
+   * Returns the {@code name:password} of the server at {@code host:port}, if it is embedded. Blocks
+   * while a server is {@linkplain #newPlaceholder starting} there.
+   */
+  static Optional<String> find(String server) throws InterruptedException {
+    Env env = Env.system();
+    long deadline = env.millis() + MAX_START_MILLIS;
+    while (true) {
+      Optional<String> found = lookUp(server);
+      if (found.isEmpty() || !found.get().startsWith(STARTING)) {
+        return found;
+      }
+      if (env.millis() > deadline) {
+        return Optional.empty();
+      }
+      env.sleep(POLL_INTERVAL);
+    }
+  }
+
+  /**
+   * Returns what a server publishes until it has bound its port. If the port belongs to another
+   * server, a node with the real password would lock that server's nodes out of their entries.
+   */
+  static String newPlaceholder() {
+    return STARTING + Env.system().randomUuid();
+  }
+
+  /** Returns whether a server runs or is starting at the address. */
+  static boolean isPublished(String server) {
+    return lookUp(server).isPresent();
+  }
+
+  private static Optional<String> lookUp(String server) {
     String key = key(PROXIES.getOrDefault(server, server));
     return Optional.ofNullable(IN_PROCESS.get(key))
         .or(() -> file(key).flatMap(EmbeddedPasswords::read));

@@ -106,7 +106,7 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
   private final DatadirCleanupManager purge;
   private final Optional<String> credentials;
   private final Access access;
-  private volatile Optional<String> publishedAt = Optional.empty();
+  private volatile Runnable withdrawal = () -> {};
 
   private EmbeddedZooKeeper(Options options, Access access, ZooKeeperDataDirectory directory)
       throws StoreException {
@@ -206,12 +206,12 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
     var embedded = new EmbeddedZooKeeper(options, access, directory);
     try {
       // A client that is already waiting for this port connects as soon as the server listens.
-      if (options.port() != 0
-          && EmbeddedPasswords.find(embedded.address(options.port())).isEmpty()) {
-        embedded.publish(options.port());
+      if (options.port() != 0 && !EmbeddedPasswords.isPublished(embedded.address(options.port()))) {
+        embedded.publish(
+            options.port(), embedded.credentials.map(_ -> EmbeddedPasswords.newPlaceholder()));
       }
       embedded.run();
-      embedded.publish(embedded.port());
+      embedded.publish(embedded.port(), embedded.credentials);
       directory.savePort(embedded.port());
       return embedded;
     } catch (StoreException e) {
@@ -220,10 +220,12 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
     }
   }
 
-  private void publish(int port) {
-    publishedAt = Optional.of(address(port));
-    credentials.ifPresent(
-        line -> EmbeddedPasswords.publish(address(port), line, access != Access.PROCESS));
+  private void publish(int port, Optional<String> entry) {
+    String address = address(port);
+    entry.ifPresent(line -> {
+      EmbeddedPasswords.publish(address, line, access != Access.PROCESS);
+      withdrawal = () -> EmbeddedPasswords.withdraw(address, line);
+    });
   }
 
   private void run() throws StoreException {
@@ -324,9 +326,8 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
   }
 
   private void stop() {
-    publishedAt.ifPresent(
-        address -> credentials.ifPresent(line -> EmbeddedPasswords.withdraw(address, line)));
-    publishedAt = Optional.empty();
+    withdrawal.run();
+    withdrawal = () -> {};
     purge.shutdown();
     // On an interrupted thread, ZooKeeper would cut its shutdown short and clear the status.
     CompletableFuture.runAsync(server::close, Env.system().ioOrHere()).join();

@@ -125,7 +125,7 @@ final class ZooKeeperConnector {
    * Sends the password of an embedded server, if this user runs one at the address. The lookup must
    * follow the connection, because the server may have started in the meantime.
    */
-  private boolean logInToEmbedded(SingleSessionCurator connection) {
+  private boolean logInToEmbedded(SingleSessionCurator connection) throws InterruptedException {
     Optional<String> found =
         options.tls().isPresent() ? Optional.empty() : EmbeddedPasswords.find(configured);
     found.ifPresent(

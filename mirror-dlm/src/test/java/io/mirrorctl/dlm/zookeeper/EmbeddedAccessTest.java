@@ -15,6 +15,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.PosixFilePermissions;
 import java.util.List;
+import java.util.concurrent.CompletableFuture;
 import java.util.stream.Stream;
 import org.apache.zookeeper.CreateMode;
 import org.apache.zookeeper.KeeperException;
@@ -110,6 +111,24 @@ class EmbeddedAccessTest {
     Awaitility.await()
         .atMost(TestTimeout.AFTER)
         .until(() -> EmbeddedPasswords.find(server).isEmpty());
+  }
+
+  @Test
+  void aServerThatCannotBindItsPortNeverOffersItsPassword() throws Exception {
+    EmbeddedZooKeeper owner = start(Access.ANYONE);
+    Options samePort = Options.in(directory.resolve("other")).withPort(owner.port());
+    CompletableFuture<Void> attempts =
+        CompletableFuture.runAsync(() -> {
+          for (int i = 0; i < 5; i++) {
+            assertThatThrownBy(() -> EmbeddedZooKeeper.start(samePort))
+                .hasMessageContaining("cannot listen");
+          }
+        });
+
+    while (!attempts.isDone()) {
+      assertThat(EmbeddedPasswords.find(owner.connectString())).isEmpty();
+    }
+    attempts.join();
   }
 
   @Test
