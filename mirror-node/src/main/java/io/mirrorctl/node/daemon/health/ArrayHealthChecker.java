@@ -157,7 +157,10 @@ final class ArrayHealthChecker {
                           name,
                           status.degraded() ? " without that copy" : ""))
               .command(
-                  "mirrorctl repair %s --accept" + (status.degraded() ? " --force" : ""), name));
+                  status.degraded()
+                      ? "mirrorctl repair %s --accept --force"
+                      : "mirrorctl repair %s --accept",
+                  name));
     }
     if (damage.differingSectors() > 0) {
       HealthFinding differing =
