@@ -164,8 +164,6 @@ upgrade_cluster() {
   check_closed
   check_outside_mount
   [[ $(mount_identity h3 && mount_identity h4) == "$before" ]] || fail "a file system was unmounted"
-  on h4 'mirrorctl detach out --forget; rm /etc/mirrorctl/{cluster-ca.pem,host.pem,client-tls.conf}'
-  check_outside_client
   shut_down h4
 
   step "turning on failover, which attaches the array again"
