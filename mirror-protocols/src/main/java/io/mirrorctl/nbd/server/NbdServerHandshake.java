@@ -210,6 +210,10 @@ final class NbdServerHandshake {
           replies.error(
               NbdProtocolConstants.REP_ERR_TLS_REQD, "this server accepts only TLS connections"));
     }
+    Optional<String> refusal = access.refusal();
+    if (refusal.isPresent()) {
+      return refuse(option, refusal.get(), replies);
+    }
     if (!access.allowsOption(option)) {
       return sendReplies(
           replies.error(
@@ -285,6 +289,28 @@ final class NbdServerHandshake {
           new NbdOptionReplyWriter(option)
               .error(NbdProtocolConstants.REP_ERR_INVALID, e.getMessage()));
     }
+  }
+
+  /**
+   * Ends the handshake at an option whose error clients show to their user. The options of
+   * mirrorctl get no reply, because its clients retry after a disconnect, but may take an error as
+   * final.
+   */
+  private Step refuse(int option, String reason, NbdOptionReplyWriter replies) throws IOException {
+    replies.error(NbdProtocolConstants.REP_ERR_POLICY, reason);
+    switch (option) {
+      case NbdProtocolConstants.OPT_STRUCTURED_REPLY,
+          NbdProtocolConstants.OPT_EXTENDED_HEADERS,
+          NbdProtocolConstants.OPT_SET_META_CONTEXT -> {
+        return sendReplies(replies);
+      }
+      case NbdProtocolConstants.OPT_LIST,
+          NbdProtocolConstants.OPT_INFO,
+          NbdProtocolConstants.OPT_GO ->
+          sendReplies(replies);
+      default -> {}
+    }
+    throw new ProtocolViolation(reason);
   }
 
   private Step sendReplies(NbdOptionReplyWriter replies) throws IOException {

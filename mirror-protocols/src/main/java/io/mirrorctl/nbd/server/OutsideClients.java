@@ -4,6 +4,7 @@ import com.google.common.hash.Hashing;
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.net.AddressRange;
 import io.mirrorctl.net.PeerSocket;
+import io.mirrorctl.net.ProtocolViolation;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.security.cert.Certificate;
@@ -23,13 +24,15 @@ import java.util.UUID;
  * docs/clients.md. The servers trust exactly the listed certificates, and not their authorities.
  *
  * <p>Such a client may have any address. A connection from an address that is not listed is
- * therefore a <i>stranger</i> until its TLS handshake is complete. The number of strangers is
- * limited, so that they cannot use up the connections of the hosts.
+ * therefore a <i>stranger</i> until its TLS handshake is complete. The numbers of strangers and of
+ * the clients' connections are limited, so that they cannot use up the connections of the hosts.
  *
  * <p>Threading: thread-safe.
  */
 public final class OutsideClients {
   static final int MAX_STRANGERS = 64;
+  static final int MAX_CONNECTIONS_PER_CLIENT = 32;
+  static final int MAX_CONNECTIONS = 128;
 
   /**
    * What the holder of a certificate may do.
@@ -127,15 +130,38 @@ public final class OutsideClients {
     return true;
   }
 
-  /** Returns the rights of a listed certificate, whose revocation then disconnects the peer. */
-  synchronized Optional<Rights> admit(PeerAccess peer, Certificate certificate) {
+  /**
+   * Returns the rights of a listed certificate, whose revocation then disconnects the peer.
+   *
+   * @throws ProtocolViolation if the connection would exceed a limit; a stranger then remains one
+   */
+  synchronized Optional<Rights> admit(PeerAccess peer, Certificate certificate)
+      throws ProtocolViolation {
     String fingerprint = fingerprint(certificate);
     Rights rights = byFingerprint.get(fingerprint);
     if (rights != null) {
+      checkLimits(rights.client());
       strangers.remove(peer);
       connected.put(peer, new Admitted(fingerprint, rights));
     }
     return Optional.ofNullable(rights);
+  }
+
+  @GuardedBy("this")
+  private void checkLimits(String client) throws ProtocolViolation {
+    // A client that has been renewed has several certificates, so its name is what counts.
+    long own =
+        connected.values().stream().filter(one -> one.rights().client().equals(client)).count();
+    if (own >= MAX_CONNECTIONS_PER_CLIENT) {
+      throw new ProtocolViolation(
+          "the client %s has reached its limit of %d connections to this node; close some, or use another node"
+              .formatted(client, MAX_CONNECTIONS_PER_CLIENT));
+    }
+    if (connected.size() >= MAX_CONNECTIONS) {
+      throw new ProtocolViolation(
+          "outside clients have reached their limit of %d connections to this node; close some, or use another node"
+              .formatted(MAX_CONNECTIONS));
+    }
   }
 
   synchronized void forget(PeerAccess peer) {

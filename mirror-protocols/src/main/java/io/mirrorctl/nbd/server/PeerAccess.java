@@ -59,6 +59,7 @@ final class PeerAccess {
   private Optional<Rights> limits = Optional.empty();
 
   private boolean mayBeHost;
+  private Optional<String> refusal = Optional.empty();
 
   /**
    * Creates the access of a new connection.
@@ -86,7 +87,7 @@ final class PeerAccess {
     }
   }
 
-  /** Returns whether the peer has neither a listed address nor a certificate yet. */
+  /** Returns whether the peer has no listed address, and has not been admitted by certificate. */
   boolean isStranger() {
     return limits.equals(Optional.of(NO_RIGHTS));
   }
@@ -97,7 +98,16 @@ final class PeerAccess {
    * @param isOfHost returns whether an authority of the hosts has signed the certificate
    */
   void authenticate(Certificate certificate, BooleanSupplier isOfHost) throws ProtocolViolation {
-    Optional<Rights> rights = exports.outsideClients().admit(this, certificate);
+    Optional<Rights> rights;
+    try {
+      rights = exports.outsideClients().admit(this, certificate);
+    } catch (ProtocolViolation e) {
+      if (!isStranger()) {
+        throw e; // Only the limits of strangers make it safe to wait for the peer's options.
+      }
+      refusal = Optional.ofNullable(e.getMessage());
+      return;
+    }
     if (rights.isPresent()) {
       limits = rights;
     } else if (!isOfHost.getAsBoolean()) {
@@ -108,6 +118,11 @@ final class PeerAccess {
       limits = Optional.empty();
       exports.outsideClients().forget(this);
     }
+  }
+
+  /** Returns why a peer with a listed certificate has remained a stranger, if that is so. */
+  Optional<String> refusal() {
+    return refusal;
   }
 
   boolean allowsOption(int option) {

@@ -7,6 +7,7 @@ import static io.mirrorctl.nbd.NbdProtocolConstants.REP_ERR_UNSUP;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.catchThrowable;
+import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
@@ -34,6 +35,7 @@ import java.net.Socket;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -73,6 +75,9 @@ class OutsideClientsTest {
     Certificates authority = Certificates.authority(directory);
     authority.sign("client", "ec", "DNS:client");
     authority.sign("sibling", "ec", "DNS:client");
+    for (int i = 0; i < 4; i++) {
+      authority.sign("vm" + i, "ec", "DNS:client");
+    }
     client = signed("client");
   }
 
@@ -371,6 +376,54 @@ class OutsideClientsTest {
       for (Socket socket : idle) {
         socket.close();
       }
+    }
+  }
+
+  @Test
+  void clientsCannotUseUpTheConnectionsOfHosts() throws IOException {
+    Map<String, Rights> listed = new HashMap<>();
+    for (String name : List.of("vm0", "vm1", "vm2", "vm3", "client")) {
+      listed.put(
+          OutsideClients.fingerprint(
+              TlsContexts.certificate(signed(name).certificate().orElseThrow())),
+          new Rights(name, Set.of(OWN), true));
+    }
+    exports.outsideClients().replace(listed);
+    List<RawClient> open = new ArrayList<>();
+    try {
+      for (String name : List.of("vm0", "vm1", "vm2", "vm3")) {
+        for (int i = 0; i < OutsideClients.MAX_CONNECTIONS_PER_CLIENT; i++) {
+          open.add(connect(signed(name)));
+          assertThat(open.getLast().option(NbdProtocolConstants.OPT_STRUCTURED_REPLY))
+              .isEqualTo(REP_ACK);
+        }
+        assertRefused(signed(name), name + " has reached its limit of 32 connections");
+      }
+      assertRefused(client, "their limit of 128 connections");
+      try (RawClient raw = connect(client)) {
+        raw.sendOption(NbdProtocolConstants.OPT_ATTACH, new byte[0]);
+        raw.assertClosed();
+      }
+      assertThat(isServed(TestTls.client())).isTrue();
+
+      // A peer at the address of a host is no stranger, but has the same limits.
+      exports.outsideClients().restrictHostsTo(List.of(AddressRange.parse("127.0.0.1")));
+      assertThat(isServed(client)).isFalse();
+
+      open.removeLast().close();
+      await().atMost(TestTimeout.AFTER).until(() -> isServed(client));
+    } finally {
+      for (RawClient raw : open) {
+        raw.close();
+      }
+    }
+  }
+
+  private void assertRefused(NbdClientTls tls, String reason) throws IOException {
+    try (RawClient raw = connect(tls)) {
+      assertThat(raw.option(NbdProtocolConstants.OPT_STRUCTURED_REPLY)).isEqualTo(REP_ERR_POLICY);
+      assertThat(raw.go("own").getLast().text()).contains(reason);
+      raw.assertClosed();
     }
   }
 
