@@ -315,6 +315,9 @@ final class Export {
       if (candidate.replaces(session)) {
         session.abort("closed because the client has reconnected", Level.INFO);
       }
+      if (session.client() instanceof DiskClientIdentity.Unknown && !session.mayWrite()) {
+        continue; // It has no writes to wait for, and may well belong to another client.
+      }
       if (session.isEnding()) {
         if (session.hasWritesInFlight()) {
           reason = "writes of a closed connection are still in flight";

@@ -203,6 +203,26 @@ class SessionEndTest {
   }
 
   @Test
+  void theBacklogOfAReadOnlyConnectionDelaysNoNewOne() throws Exception {
+    restartWithShortTimeout();
+    assertThat(server.exports.allowWrites("vol", false)).isEmpty();
+    DiskOperationGate hold =
+        DiskOperationGate.uninterruptible(disk, operation -> operation.offset() == 0);
+    try (RawClient reader = client()) {
+      assertThat(server.exports.allowWrites("vol", true)).isEmpty();
+      for (int i = 0; i < 6; i++) {
+        reader.sendRequest(0, NbdProtocolConstants.CMD_READ, i, 0, 4096);
+      }
+      hold.awaitHeld(4);
+      try (RawClient second = RawClient.greeted(server.address())) {
+        assertThat(second.go("vol").getLast().type()).isEqualTo(NbdProtocolConstants.REP_ACK);
+      } finally {
+        hold.release();
+      }
+    }
+  }
+
+  @Test
   void openConnectionsDelayNoNewConnection() throws Exception {
     DiskOperationGate hold = DiskOperationGate.uninterruptible(disk, SessionEndTest::isWrite);
     try (RawClient first = client()) {
