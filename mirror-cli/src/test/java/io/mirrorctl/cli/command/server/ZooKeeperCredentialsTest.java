@@ -102,6 +102,13 @@ class ZooKeeperCredentialsTest {
   }
 
   @Test
+  void theRefusalAdvisesAUserAndSaysWhenACertificateIsEnough() {
+    assertThat(checkNode("--zookeeper=zk.invalid:2181").err().replaceAll("\\s+", " "))
+        .containsSubsequence(
+            "--zookeeper-user", "--zookeeper-tls-key alone", "dedicated", "every port");
+  }
+
+  @Test
   void aJavaProgramNeedsCredentialsToo() {
     assertThatIOException()
         .isThrownBy(() -> MirrorNode.join(ClusterConfig.of("c", "n", "zk.invalid:2181")))

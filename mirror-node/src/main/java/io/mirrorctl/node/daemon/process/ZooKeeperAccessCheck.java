@@ -24,8 +24,9 @@ final class ZooKeeperAccessCheck {
           ("this node has no credentials for ZooKeeper %s, so every host that can reach those"
                   + " servers could change the cluster's state. Stop all nodes, and give them the"
                   + " same --zookeeper-user FILE, which contains one line name:password. You can"
-                  + " also use --zookeeper-jaas or --zookeeper-tls-key, or accept the risk with"
-                  + " --insecure zookeeper")
+                  + " use --zookeeper-jaas instead. --zookeeper-tls-key alone protects the state only if"
+                  + " the servers are dedicated to this cluster and require a certificate on every port."
+                  + " To accept the risk, use --insecure zookeeper")
               .formatted(servers.get().connectString()));
     }
     Optional<EmbeddedZooKeeper.Options> embedded =
