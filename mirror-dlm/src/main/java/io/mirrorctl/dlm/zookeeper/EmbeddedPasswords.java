@@ -1,7 +1,9 @@
 package io.mirrorctl.dlm.zookeeper;
 
+import static java.nio.charset.StandardCharsets.ISO_8859_1;
 import static java.util.Objects.requireNonNull;
 
+import com.google.common.base.Splitter;
 import com.google.common.net.InetAddresses;
 import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
@@ -21,9 +23,9 @@ import java.util.concurrent.ConcurrentHashMap;
 
 /**
  * The credentials of the running {@link EmbeddedZooKeeper} servers of this user, by address. Other
- * processes find them in the user's state directory, where each server has a file with its process
- * ID and its {@code name:password}. The file of a process that has ended is ignored, so that the
- * next program to listen on the port does not receive the password.
+ * processes find them in the user's state directory, where each server has a file that identifies
+ * its process and contains its {@code name:password}. The file of a process that has ended is
+ * ignored, so that the next program to listen on the port does not receive the password.
  *
  * <p>Threading: thread-safe.
  */
@@ -39,6 +41,7 @@ final class EmbeddedPasswords {
    */
   private static final String STARTING = "starting ";
 
+  private static final Path BOOT_ID = Path.of("/proc/sys/kernel/random/boot_id");
   private static final Duration POLL_INTERVAL = Duration.ofMillis(20);
   private static final long MAX_START_MILLIS = 60_000;
 
@@ -85,12 +88,31 @@ final class EmbeddedPasswords {
   private static Optional<String> read(Path file) {
     try {
       List<String> lines = SizeLimitedFileIo.readText(file).lines().toList();
-      return lines.size() == 2 && ProcessHandle.of(Long.parseLong(lines.getFirst())).isPresent()
+      return lines.size() == 3 && startOf(Long.parseLong(lines.getFirst())).equals(lines.get(1))
           ? Optional.of(lines.getLast())
           : Optional.empty();
     } catch (IOException | NumberFormatException _) {
       return Optional.empty();
     }
+  }
+
+  /**
+   * Returns a line that distinguishes a running process from all others that have had its ID.
+   *
+   * @throws IOException if the process does not exist
+   */
+  static String startOf(long pid) throws IOException {
+    if (!Files.exists(BOOT_ID)) {
+      return ProcessHandle.of(pid)
+          .flatMap(process -> process.info().startInstant())
+          .orElseThrow(() -> new IOException("the start time of process " + pid + " is unknown"))
+          .toString();
+    }
+    // On Linux, two JVMs disagree about startInstant if the clock was set between their starts.
+    String stat = Files.readString(Path.of("/proc/" + pid + "/stat"), ISO_8859_1);
+    // The start time is the 20th field after the program's name, which can contain any character.
+    List<String> fields = Splitter.on(' ').splitToList(stat.substring(stat.lastIndexOf(')') + 2));
+    return Files.readString(BOOT_ID).strip() + " " + fields.get(19);
   }
 
   /**
@@ -107,8 +129,10 @@ final class EmbeddedPasswords {
     try {
       Path directory = requireNonNull(file.get().getParent());
       PrivateFiles.createDirectories(directory);
+      long pid = ProcessHandle.current().pid();
+      String text = pid + "\n" + startOf(pid) + "\n" + credentials + "\n";
       Path temporary = Files.createTempFile(directory, null, null); // Its mode is 0600.
-      Files.writeString(temporary, ProcessHandle.current().pid() + "\n" + credentials + "\n");
+      Files.writeString(temporary, text);
       Files.move(temporary, file.get(), StandardCopyOption.ATOMIC_MOVE);
     } catch (IOException e) {
       LOG.log(

@@ -4,6 +4,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.PrivateFiles;
+import io.mirrorctl.core.env.StateHome;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.StoreException;
@@ -15,6 +17,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.PosixFilePermissions;
 import java.util.List;
+import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.stream.Stream;
 import org.apache.zookeeper.CreateMode;
@@ -111,6 +114,29 @@ class EmbeddedAccessTest {
     Awaitility.await()
         .atMost(TestTimeout.AFTER)
         .until(() -> EmbeddedPasswords.find(server).isEmpty());
+  }
+
+  @Test
+  void aPasswordIsIgnoredWhenAnotherProcessHasTheIdOfItsServer() throws Exception {
+    String server = UUID.randomUUID() + ".invalid:2181";
+    Path passwords =
+        StateHome.ofCurrentUser().orElseThrow().resolve("mirrorctl", ".zookeeper-passwords");
+    PrivateFiles.createDirectories(passwords);
+    Path file = passwords.resolve(server);
+    long pid = ProcessHandle.current().pid();
+    String start = EmbeddedPasswords.startOf(pid);
+    String earlierProcess = start.replaceFirst(" \\d+", " 0");
+    String earlierBoot = start.replaceFirst("\\S+", UUID.randomUUID().toString());
+    try {
+      Files.writeString(file, pid + "\n" + start + "\nname:password\n");
+      assertThat(EmbeddedPasswords.find(server)).contains("name:password");
+      for (String other : List.of(earlierProcess, earlierBoot)) {
+        Files.writeString(file, pid + "\n" + other + "\nname:password\n");
+        assertThat(EmbeddedPasswords.find(server)).isEmpty();
+      }
+    } finally {
+      Files.deleteIfExists(file);
+    }
   }
 
   @Test
