@@ -52,7 +52,7 @@ new_key() {
 
   step "dropping the running leader"
   refused h3 'still running' 'mirrorctl setup --hosts h1,h2,h3'
-  for host in h3 h1 h2; do
+  for host in h1 h2 h3; do
     on $host 'mirrorctl setup --hosts h1,h2,h3 --force'
     await_redundancy h1 h2 h3
     await_writes

@@ -2,6 +2,7 @@ package io.mirrorctl.cli.setup;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import com.google.common.collect.Sets;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -10,6 +11,7 @@ import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.Set;
 import java.util.function.Consumer;
 
 /**
@@ -27,6 +29,9 @@ final class KeyReplacement {
   private final HostRestart restart;
   private final Consumer<String> notes;
   private boolean inPass;
+
+  /** The dropped hosts that this run lists again. */
+  private Set<String> relisted = Set.of();
 
   KeyReplacement(
       HostSystem host,
@@ -56,6 +61,10 @@ final class KeyReplacement {
     ClusterKeys keys = cluster.keys();
     HostSetupSettings running = state.settings();
     ClusterKeys installed = running.cluster().orElseThrow().keys();
+    relisted =
+        Set.copyOf(
+            Sets.filter(
+                installed.history().dropped().keySet(), name -> cluster.host(name).isPresent()));
     if (!keys.progress().equals(installed.progress())) {
       inPass = true;
       // A host that is further behind is locked out, so nothing depends on its services.
@@ -182,7 +191,7 @@ final class KeyReplacement {
       throws IOException, InterruptedException {
     ClusterDefinition cluster = settings.cluster().orElseThrow();
     boolean isRequired = inPass || !erased.isEmpty();
-    if (!isRequired && !joined && cluster.history().isEmpty()) {
+    if (!isRequired && !joined && relisted.isEmpty() && cluster.history().isEmpty()) {
       return List.of();
     }
     if (inPass && host.runsSystemd()) {
@@ -196,6 +205,7 @@ final class KeyReplacement {
       reported =
           record.update(old ->
               old.withReport(settings.name(), keys.progress(), names, keys.history().dropped())
+                  .withReturned(relisted)
                   .withErased(erased));
     } catch (IOException e) {
       String text =
@@ -223,6 +233,13 @@ final class KeyReplacement {
         lines.add("Run mirrorctl ok-to-stop --wait, and restart all services before you continue.");
       }
     }
+    for (ClusterHost other : settings.cluster().orElseThrow().hosts()) {
+      if (reported.dropped().containsKey(other.name())) {
+        lines.add(
+            "This host lists %s, which other hosts have dropped. Pass the current list with --hosts."
+                .formatted(other.name()));
+      }
+    }
     List<String> next = reported.nextHosts();
     if (!next.isEmpty()) {
       boolean needKey = reported.commonStep() % KeyRecord.PASSES == 0;
@@ -233,7 +250,7 @@ final class KeyReplacement {
     }
     if (inPass) {
       lines.add(
-          "The key is replaced, and no host accepts the old one. Delete all copies of the cluster file.");
+          "The key is replaced, and no host accepts the old one. Delete all copies of the cluster file, and replace generated CHAP secrets with mirrorctl target secret.");
     }
     for (String name : reported.exposingHosts()) {
       lines.add(

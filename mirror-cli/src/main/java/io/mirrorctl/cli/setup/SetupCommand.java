@@ -254,6 +254,11 @@ public final class SetupCommand extends Subcommand {
     if (options.tls && settings.cluster().isPresent()) {
       settings = rollout.begin(settings, state);
     }
+    Optional<ClusterDefinition> known = member.flatMap(HostSetupSettings::cluster);
+    if (known.isPresent() || options.join.isPresent()) {
+      new HostDropCheck(network, new KeyRecordAccess(host, network, root()))
+          .check(known.isPresent() ? known.get() : options.joinedCluster(), settings, force);
+    }
     KeyReplacement keys = keyReplacement(console);
     if (member.isPresent()) {
       settings = keys.begin(settings, state.orElseThrow(), options.newKey, force, dryRun.isGiven());

@@ -355,4 +355,35 @@ class KeyReplacementTest {
     assertThat(h1.refuse("--new-key")).contains("vm1 needs new files", "--force");
     assertThat(h1.setup(0, "--new-key --force")).contains("pass 2 of 3");
   }
+
+  @Test
+  void theVoteOfARunningHostPassesOnlyAfterTheOtherServersRefuseIt() throws Exception {
+    create("--hosts h1,h2,h3,h4", "");
+    Machine h4 = new Machine(4).join("");
+    String drop = "--hosts h1,h2,h4 --force";
+
+    assertThat(h1.refuse("--hosts h1,h2,h5,h4 --force")).contains("first add h5");
+    assertThat(h4.refuse(drop)).contains("on h1 and h2");
+    h1.setup(0, drop);
+    assertThat(h4.refuse("--join " + h1.path(CLUSTER))).contains("this command on h2");
+    h2.setup(0, drop);
+    h4.setup(0, drop);
+
+    assertThat(h4.path(ZOO)).content().contains("server.3=192.0.2.4", "refusedHosts=h3");
+  }
+
+  @Test
+  void anOutdatedClusterFileHidesNoDroppedHost() throws Exception {
+    create("--hosts h1,h2,h3,h4", "");
+    Path outdated = Files.copy(h1.path(CLUSTER), directory.resolve("outdated"));
+    running.remove(h2);
+    assertThat(h1.refuse("--hosts h1,h2,h3")).contains("would lose its majority");
+    h1.setup(0, "--hosts h1,h2,h3 --force");
+    h2.setup(0, "--remove");
+
+    assertThat(h2.setup(0, "--join " + outdated))
+        .contains("lists h4, which other hosts have dropped");
+
+    assertThat(h1.record().read().exposingHosts()).containsExactly("h4");
+  }
 }

@@ -26,18 +26,22 @@ import java.util.function.UnaryOperator;
  *
  * <p>Threading: the methods that take a store block, and must not run on its event loop.
  *
- * @param hosts the progress of every host that has been listed, including the dropped ones
+ * @param hosts the progress of the listed hosts, and of recently dropped ones
  * @param dropped for each dropped host, the number of the newest key that it can know. The first
  *     key of a cluster has the number 0
  * @param erased the hosts that no longer have a key
+ * @param refusals for each host, the dropped hosts that it locks out
  */
 public record KeyRecord(
-    Map<String, Progress> hosts, Map<String, Integer> dropped, Set<String> erased) {
+    Map<String, Progress> hosts,
+    Map<String, Integer> dropped,
+    Set<String> erased,
+    Map<String, List<String>> refusals) {
   /** The number of passes that replace a key. */
   public static final int PASSES = 3;
 
   /** The record before the first report. */
-  public static final KeyRecord EMPTY = new KeyRecord(Map.of(), Map.of(), Set.of());
+  public static final KeyRecord EMPTY = new KeyRecord(Map.of(), Map.of(), Set.of(), Map.of());
 
   static final String PATH = "/keys";
   private static final String OPERATION = "accessing the record of the cluster's key";
@@ -57,6 +61,7 @@ public record KeyRecord(
     hosts = ImmutableSortedMap.copyOf(hosts);
     dropped = ImmutableSortedMap.copyOf(dropped);
     erased = ImmutableSortedSet.copyOf(erased);
+    refusals = ImmutableSortedMap.copyOf(refusals);
   }
 
   /** Reads the record. A damaged one counts as empty, because each host can report again. */
@@ -91,27 +96,44 @@ public record KeyRecord(
     }
   }
 
-  /** Returns a copy with a host's progress, and with its view of the listed and dropped hosts. */
+  /**
+   * Returns a copy with a host's progress, and with its view of the listed and dropped hosts. That
+   * a dropped host is listed changes nothing, because the reporter's list may be outdated.
+   */
   public KeyRecord withReport(
       String host, Progress progress, Collection<String> listed, Map<String, Integer> gone) {
     var nextHosts = new TreeMap<>(hosts);
+    // A host that joined, but was never listed by the others, must not hold up a replacement.
+    nextHosts
+        .entrySet()
+        .removeIf(
+            other -> !listed.contains(other.getKey()) && other.getValue().step < progress.step);
     listed.forEach(name -> nextHosts.putIfAbsent(name, Progress.UNKNOWN));
     nextHosts.put(host, progress);
     var nextDropped = new TreeMap<>(dropped);
-    nextDropped.keySet().removeAll(listed);
     gone.forEach((name, key) -> nextDropped.merge(name, key, Math::max));
+    var nextRefusals = new TreeMap<>(refusals);
+    nextRefusals.put(host, List.copyOf(gone.keySet()));
+    return new KeyRecord(nextHosts, nextDropped, erased, nextRefusals).withReturned(Set.of(host));
+  }
+
+  /** Returns a copy in which the given hosts belong to the cluster, and have its key. */
+  public KeyRecord withReturned(Set<String> names) {
     return new KeyRecord(
-        nextHosts,
-        nextDropped,
-        // A host that returns receives the key again.
-        Sets.filter(
-            erased,
-            name -> !name.equals(host) && !(dropped.containsKey(name) && listed.contains(name))));
+        hosts,
+        Maps.filterKeys(dropped, name -> !names.contains(name)),
+        Sets.difference(erased, names),
+        refusals);
   }
 
   /** Returns a copy in which the given hosts no longer have a key. */
   public KeyRecord withErased(Collection<String> names) {
-    return new KeyRecord(hosts, dropped, Sets.union(erased, Set.copyOf(names)));
+    return new KeyRecord(hosts, dropped, Sets.union(erased, Set.copyOf(names)), refusals);
+  }
+
+  /** Returns whether a host has reported that it locks another one out. */
+  public boolean isRefusedBy(String host, String other) {
+    return refusals.getOrDefault(host, List.of()).contains(other);
   }
 
   /** Returns what a host has reported. */
