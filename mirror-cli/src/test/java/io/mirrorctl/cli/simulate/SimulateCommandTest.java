@@ -3,9 +3,12 @@ package io.mirrorctl.cli.simulate;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.cli.command.Cli;
+import io.mirrorctl.core.SuppressLogging;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.ExtendWith;
 
+@ExtendWith(SuppressLogging.class) // As in the command; concurrent runs must not share its lock.
 class SimulateCommandTest {
   @Tag("slow")
   @Test

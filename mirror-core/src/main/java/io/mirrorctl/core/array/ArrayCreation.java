@@ -38,9 +38,10 @@ import java.nio.ByteBuffer;
 import java.time.Instant;
 import java.util.Arrays;
 import java.util.Collections;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Optional;
-import java.util.OptionalLong;
+import java.util.Set;
 import java.util.UUID;
 import java.util.function.LongConsumer;
 import java.util.stream.IntStream;
@@ -362,12 +363,35 @@ public final class ArrayCreation {
 
   /** Returns the first data sector. The data of a former array stays where it is. */
   private static long dataOffset(Request request, boolean erase) throws IOException {
-    OptionalLong former =
-        erase ? OptionalLong.empty() : FormerArrayData.start(request.members().getFirst());
-    long sectors = sectors(smallestDisk(request));
-    return former.isPresent() && former.getAsLong() < sectors
-        ? former.getAsLong()
-        : MemberLayout.defaultDataOffset(sectors);
+    List<Long> former = formerOffsets(request, erase);
+    return former.isEmpty()
+        ? MemberLayout.defaultDataOffset(sectors(smallestDisk(request)))
+        : former.getFirst();
+  }
+
+  /** Returns the distinct data offsets that the members record, in the order of the members. */
+  private static List<Long> formerOffsets(Request request, boolean erase) throws IOException {
+    Set<Long> offsets = new LinkedHashSet<>();
+    if (!erase) {
+      for (BlockDevice member : request.members()) {
+        FormerArrayData.start(member).ifPresent(offsets::add);
+      }
+    }
+    return offsets.stream().filter(offset -> offset < sectors(smallestDisk(request))).toList();
+  }
+
+  private static void checkDataStaysInPlace(Request request, boolean erase, MemberLayout layout)
+      throws IOException {
+    List<Long> former = formerOffsets(request, erase);
+    if (!former.isEmpty() && former.getFirst() != layout.dataOffset()) {
+      throw ArrayException.refused(
+              "the new bitmap would overwrite the start of the former array's data; use a larger bitmap chunk or a smaller size, or give up that data with --erase")
+          .offering(ArrayException.Option.ERASE);
+    }
+    if (former.size() > 1 && request.assumeClean()) {
+      throw ArrayException.refused(
+          "the data of the former array starts at different sectors of the disks, so they cannot be assumed clean; let the array resync them");
+    }
   }
 
   private static BlockDevice smallestDisk(Request request) {
@@ -418,6 +442,7 @@ public final class ArrayCreation {
     if (layout.size() % unit != 0) {
       layout = layout(request, dataOffset, layout.size() / unit * unit);
     }
+    checkDataStaysInPlace(request, erase, layout);
     return new ArrayCreation(
         request,
         env.randomUuid(),

@@ -1,6 +1,7 @@
 package io.mirrorctl.core.resync;
 
-import com.google.common.collect.MapMaker;
+import com.google.common.collect.ImmutableSet;
+import com.google.common.collect.Sets;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.internal.integrity.AutomaticConversion;
@@ -10,10 +11,10 @@ import java.io.Closeable;
 import java.io.IOException;
 import java.util.Optional;
 import java.util.OptionalLong;
-import java.util.concurrent.ConcurrentMap;
+import java.util.Set;
 import java.util.concurrent.Executor;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicReference;
 
 /**
  * The background action that converts CRC-32C checksums. It has the lowest priority of all actions,
@@ -29,17 +30,18 @@ final class ChecksumConversionAction implements SyncThread.Action {
   private static final long SHORT_PAUSE_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   /**
-   * Whether a conversion is reading data, for each process. After an upgrade, all volumes of a pool
+   * The processes in which a conversion is reading data. After an upgrade, all volumes of a pool
    * would otherwise read its disk at once, each at no less than the minimum speed. A process is
-   * identified by its timer, because a simulation runs several.
+   * identified by its timer, because a simulation runs several. Concurrent simulations must share
+   * no lock.
    */
-  private static final ConcurrentMap<Executor, AtomicBoolean> IS_READING =
-      new MapMaker().weakKeys().makeMap();
+  private static final AtomicReference<ImmutableSet<Executor>> READING =
+      new AtomicReference<>(ImmutableSet.of());
 
   private final MirrorArray array;
   private final AutomaticConversion conversion;
   private final ChecksumPass pass;
-  private final AtomicBoolean isReading;
+
   private final Env env;
   private volatile long pausedUntil;
 
@@ -47,7 +49,7 @@ final class ChecksumConversionAction implements SyncThread.Action {
     this.array = array;
     this.conversion = array.checksums().automaticConversion();
     this.pass = new ChecksumPass(array, this::rest, /* limitsTurns= */ true, thread, env);
-    this.isReading = IS_READING.computeIfAbsent(env.timer(), _ -> new AtomicBoolean());
+
     this.env = env;
     this.pausedUntil = env.ticker().read();
   }
@@ -84,7 +86,7 @@ final class ChecksumConversionAction implements SyncThread.Action {
       return false;
     }
     // The beginning does not wait for other arrays, because it protects all new writes.
-    if (conversion.hasBegun() && isReading.get()) {
+    if (conversion.hasBegun() && READING.get().contains(env.timer())) {
       pauseFor(SHORT_PAUSE_NANOS);
       return false;
     }
@@ -94,17 +96,26 @@ final class ChecksumConversionAction implements SyncThread.Action {
   /** Runs one turn. */
   void run(ClusterPort.Permit permit) throws IOException, InterruptedException {
     OptionalLong start = conversion.beginTurn();
-    if (start.isEmpty() || !isReading.compareAndSet(false, true)) {
+    if (start.isEmpty() || !beginReading()) {
       return;
     }
     pass.moveTo(start.getAsLong());
     boolean isComplete;
-    try (Closeable _ = () -> isReading.set(false);
+    try (Closeable _ = this::endReading;
         Closeable _ = array.checksums().work()::endTurn) {
       isComplete = pass.run(permit);
     }
     if (!conversion.endTurn(isComplete ? array.scrubbing().sizeSectors() : pass.position())) {
       pauseFor(SHORT_PAUSE_NANOS);
     }
+  }
+
+  private boolean beginReading() {
+    Set<Executor> own = Set.of(env.timer());
+    return !READING.getAndUpdate(all -> Sets.union(all, own).immutableCopy()).containsAll(own);
+  }
+
+  private void endReading() {
+    READING.updateAndGet(all -> Sets.difference(all, Set.of(env.timer())).immutableCopy());
   }
 }

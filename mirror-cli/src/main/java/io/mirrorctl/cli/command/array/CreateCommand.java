@@ -222,7 +222,10 @@ public final class CreateCommand extends DiskSubcommand {
   private boolean noChecksums;
 
   @SuppressWarnings("UnusedVariable") // Scripts for earlier releases pass this option.
-  @Option(names = "--verify-reads", paramLabel = "all|cached", hidden = true)
+  @Option(
+      names = "--verify-reads",
+      paramLabel = "all|cached",
+      description = "Has no effect, because every read is verified.")
   private @Nullable VerifyReads verifyReads;
 
   @Option(

@@ -146,7 +146,10 @@ public final class GrowCommand extends ArraySubcommand {
       })
   private @Nullable Switch checksums;
 
-  @Option(names = "--verify-reads", paramLabel = "all|cached", hidden = true)
+  @Option(
+      names = "--verify-reads",
+      paramLabel = "all|cached",
+      description = "Has no effect, because every read is verified.")
   private CreateCommand.@Nullable VerifyReads verifyReads;
 
   @Option(

@@ -150,6 +150,10 @@ class CreateOnUsedDisksTest {
     for (Path disk : List.of(first, second)) {
       MemberImages.write(disk, (8L << 30) - 1, new byte[1]);
     }
+    assertThat(Cli.run("zero-superblock", first).code()).isZero();
+
+    assertThat(create(4, "--force --bitmap-chunk=4K --cluster=lab --nodes=8").err())
+        .contains("would overwrite the start");
 
     create(0, "--force --assume-clean");
 
