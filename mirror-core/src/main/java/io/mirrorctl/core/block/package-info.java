@@ -54,7 +54,7 @@
  *   <li><b>Linux bindings.</b> {@code Libc}, {@code AioSystemCalls} and {@code Errno}. {@code
  *       LibblkidBinding} identifies the contents of a {@code PartialDiskImage}.
  *   <li><b>Utilities.</b> {@code SizeLimitedFileIo}, {@code StateFile} with its {@code
- *       PreallocatedAtomicFile}, {@code LockFile} and {@code ShellQuoter}.
+ *       PreallocatedAtomicFile}, {@code PrivateFiles}, {@code LockFile} and {@code ShellQuoter}.
  *   <li><b>Embedding.</b> {@code DeviceChannel} connects a device to Java I/O, and {@code
  *       SparseFileInitializer} prepares a new disk file.
  * </ul>

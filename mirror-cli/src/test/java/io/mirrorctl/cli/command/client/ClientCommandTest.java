@@ -353,7 +353,7 @@ class ClientCommandTest {
     assertThatThrownBy(() -> qemu(first, port, "vol", "read 0 4k"))
         .hasMessageContaining("can't open");
     assertThat(run(node, "client", "revoke", "second").code()).isZero();
-    assertThatThrownBy(() -> new Socket("127.0.0.1", port).close())
+    assertThatThrownBy(() -> new Socket(InetAddress.getLoopbackAddress(), port).close())
         .isInstanceOf(ConnectException.class);
   }
 

@@ -349,7 +349,7 @@ class HttpEndpointTest {
   }
 
   private static String responseFor(HttpEndpoint server, String host) throws IOException {
-    try (var socket = new Socket("127.0.0.1", server.address().port())) {
+    try (var socket = new Socket(InetAddress.getLoopbackAddress(), server.address().port())) {
       String request = "GET /metrics HTTP/1.1\r\nhost: %s\r\n\r\n".formatted(host);
       socket.getOutputStream().write(request.getBytes(US_ASCII));
       return new String(socket.getInputStream().readAllBytes(), US_ASCII);
