@@ -58,10 +58,6 @@ class CliArchitectureTest {
         .noneMatch(name -> name.contains(".simulation"));
   }
 
-  /**
-   * Each class name is unique in the whole product, except for the deprecated names of the first
-   * release.
-   */
   @Test
   void noTwoClassesShareASimpleName() {
     var byName =
@@ -77,7 +73,6 @@ class CliArchitectureTest {
                 Main.class)
             .stream()
             .filter(JavaClass::isTopLevelClass)
-            .filter(type -> !type.isAnnotatedWith(Deprecated.class))
             .filter(type -> !type.getSimpleName().equals("package-info"))
             .collect(groupingBy(JavaClass::getSimpleName));
 

@@ -49,7 +49,7 @@ final class ArrayRules {
               + "|ChecksumSupport|ClusterPort|MemberState|Mismatch|NextBitmap|PeerChecksumRequestHandler"
               + "|IncompleteArrayException|LateWriteImpact|LateWriteRange|SingleNodeCoordinator"
               + "|ReadPolicy|RefusedByPeerException|SearchTime|WritesInFlightException"
-              + "|Patience|RefusedElsewhere|SnapshotHold|SoleWriterControl|SyncSpace"
+              + "|SnapshotHold|SoleWriterControl|SyncSpace"
               + "|Checksums[$](Status|Verify)|SyncWork[$]Action)([$].*)?");
 
   /**

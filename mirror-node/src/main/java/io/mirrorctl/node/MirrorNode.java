@@ -87,33 +87,9 @@ public final class MirrorNode implements Closeable {
     return start(NodeConfig.of(cluster));
   }
 
-  /**
-   * Starts a node and joins a cluster, using the configuration type of the first release.
-   *
-   * @deprecated {@link ClusterConfig} has moved
-   */
-  @Deprecated
-  @SuppressWarnings(
-      "InlineMeSuggester") // Callers' source code must not refer to the conversion method.
-  public static MirrorNode join(io.mirrorctl.cli.cluster.ClusterConfig cluster) throws IOException {
-    return join(cluster.moved());
-  }
-
   /** Starts a node with a complete configuration. */
   public static MirrorNode start(NodeConfig config) throws IOException {
     return start(config, Env.system());
-  }
-
-  /**
-   * Starts a node, using the configuration type of the first release.
-   *
-   * @deprecated {@link NodeConfig} has moved
-   */
-  @Deprecated
-  @SuppressWarnings(
-      "InlineMeSuggester") // Callers' source code must not refer to the conversion method.
-  public static MirrorNode start(io.mirrorctl.cli.daemon.NodeConfig config) throws IOException {
-    return start(config.moved());
   }
 
   static MirrorNode start(NodeConfig config, Env env) throws IOException {
@@ -635,16 +611,6 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Works like {@link #serveNbd}, but returns the deprecated address type.
-   *
-   * @deprecated {@link Endpoint} has moved
-   */
-  @Deprecated
-  public io.mirrorctl.cli.nbd.NbdAddress export(String address) throws IOException {
-    return io.mirrorctl.cli.nbd.NbdAddress.of(serveNbd(address));
-  }
-
-  /**
    * Calls a listener for each future event on this node, in order and on a dedicated thread. A
    * listener that is too slow misses events, and is notified of the number of dropped events.
    *
@@ -653,16 +619,6 @@ public final class MirrorNode implements Closeable {
    */
   public Closeable onEvent(Consumer<NodeEvent> listener) {
     return node.listen(listener);
-  }
-
-  /**
-   * Works like {@link #onEvent}, but uses the event type of the first release.
-   *
-   * @deprecated {@link NodeEvent} has moved
-   */
-  @Deprecated
-  public Closeable listen(Consumer<io.mirrorctl.cli.daemon.NodeEvent> listener) {
-    return onEvent(event -> listener.accept(io.mirrorctl.cli.daemon.NodeEvent.of(event)));
   }
 
   /**
@@ -678,32 +634,12 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Works like {@link #detail}, but returns the deprecated version of {@code ArrayDetail}.
-   *
-   * @deprecated {@link ArrayDetail} has moved
-   */
-  @Deprecated
-  public io.mirrorctl.cli.daemon.ArrayDetail status(String array) throws IOException {
-    return io.mirrorctl.cli.daemon.ArrayDetail.of(detail(array));
-  }
-
-  /**
    * Returns this node's view of the cluster.
    *
    * @throws IOException if the request fails, including when the node does not belong to a cluster
    */
   public ClusterMembers cluster() throws IOException {
     return node.execute(new NodeRequest.Members());
-  }
-
-  /**
-   * Works like {@link #cluster}, but returns the deprecated version of {@code ClusterMembers}.
-   *
-   * @deprecated {@link ClusterMembers} has moved
-   */
-  @Deprecated
-  public io.mirrorctl.cli.cluster.ClusterMembers members() throws IOException {
-    return io.mirrorctl.cli.cluster.ClusterMembers.of(cluster());
   }
 
   /** Stops the node as if its process had been killed; see {@link TestCluster#kill}. */

@@ -69,7 +69,7 @@ class ApiNamesInManualTest {
         String type = VARIABLES.getOrDefault(name.group(1), name.group(1));
         if (exists(type, name.group(2))) {
           found++;
-        } else if (!FOREIGN_TYPES.contains(type) && !isRenamedType(page, name.group(2))) {
+        } else if (!FOREIGN_TYPES.contains(type)) {
           missing.add("%s: %s.%s".formatted(page, type, name.group(2)));
         }
       }
@@ -91,7 +91,6 @@ class ApiNamesInManualTest {
   private boolean exists(String type, String member) {
     return types.get(type).stream()
         .map(ClassPath.ClassInfo::load)
-        .filter(loaded -> !loaded.isAnnotationPresent(Deprecated.class))
         .flatMap(loaded ->
             Stream.of(
                 Stream.of(loaded.getMethods()).map(Method::getName),
@@ -99,10 +98,5 @@ class ApiNamesInManualTest {
                 Stream.of(loaded.getClasses()).map(Class::getSimpleName)))
         .flatMap(names -> names)
         .anyMatch(member::equals);
-  }
-
-  /** The Java page lists nested types by their deprecated names. */
-  private boolean isRenamedType(Path page, String name) {
-    return page.endsWith("java.md") && types.containsKey(name);
   }
 }

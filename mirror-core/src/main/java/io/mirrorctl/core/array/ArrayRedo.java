@@ -37,15 +37,4 @@ public final class ArrayRedo {
   public void erase() throws IOException {
     reservation.erase();
   }
-
-  /**
-   * The earlier name of {@link #isReserved}.
-   *
-   * @deprecated Use {@link #isReserved}.
-   */
-  @Deprecated
-  @SuppressWarnings("InlineMeSuggester")
-  public boolean isThere() {
-    return isReserved();
-  }
 }

@@ -49,16 +49,5 @@ public sealed interface ArrayWait {
    *
    * @param requests the number of requests that are waiting for those pages
    */
-  record BitmapWritesInFlight(int requests, long millis) implements ArrayWait, PagesUnderWay {}
-
-  /**
-   * The earlier name of {@link BitmapWritesInFlight}.
-   *
-   * @deprecated Use {@link BitmapWritesInFlight}.
-   */
-  @Deprecated
-  sealed interface PagesUnderWay extends ArrayWait {
-    /** Returns the number of requests that are waiting for the pages. */
-    int requests();
-  }
+  record BitmapWritesInFlight(int requests, long millis) implements ArrayWait {}
 }

@@ -120,18 +120,6 @@ public final class Checksums {
   }
 
   /**
-   * Works like {@link #checkOn()}. Every array that can have checksums supports all values of
-   * {@code reads}.
-   *
-   * @deprecated Use {@link #checkOn()}.
-   */
-  @Deprecated
-  @SuppressWarnings("InlineMeSuggester")
-  public void checkOn(Verify reads) throws IOException {
-    checkOn();
-  }
-
-  /**
    * Disables checksums. The space that the checksums occupied remains unused until the array grows.
    *
    * @throws ArrayException if another node refuses the change

@@ -411,17 +411,6 @@ public final class Members {
   }
 
   /**
-   * Accepts the first release's type of the retry policy.
-   *
-   * @deprecated Use {@link #add(BlockDevice, boolean, SearchTime)}.
-   */
-  @Deprecated
-  @SuppressWarnings("InlineMeSuggester")
-  public void add(BlockDevice device, boolean force, Patience retryPolicy) throws IOException {
-    add(device, force, (SearchTime) retryPolicy::await);
-  }
-
-  /**
    * Re-adds a faulty member of this array. If a different disk is now at the member's location,
    * this method refuses that disk and does not write to it.
    */
@@ -456,17 +445,6 @@ public final class Members {
     reAdd(device, retryPolicy, ReAddPreconditionCheck.NONE);
   }
 
-  /**
-   * Accepts the first release's type of the retry policy.
-   *
-   * @deprecated Use {@link #reAdd(BlockDevice, SearchTime)}.
-   */
-  @Deprecated
-  @SuppressWarnings("InlineMeSuggester")
-  public void reAdd(BlockDevice device, Patience retryPolicy) throws IOException {
-    reAdd(device, (SearchTime) retryPolicy::await);
-  }
-
   void reAdd(BlockDevice device, SearchTime retryPolicy, ReAddPreconditionCheck precondition)
       throws IOException {
     BlockDevice disk = watchdog.wrap(device);
@@ -488,18 +466,6 @@ public final class Members {
    */
   public void replace(String oldDisk, BlockDevice device, boolean force) throws IOException {
     replace(oldDisk, device, force, SearchTime.limited(env));
-  }
-
-  /**
-   * Accepts the first release's type of the retry policy.
-   *
-   * @deprecated Use {@link #replace(String, BlockDevice, boolean, SearchTime)}.
-   */
-  @Deprecated
-  @SuppressWarnings("InlineMeSuggester")
-  public void replace(String oldDisk, BlockDevice device, boolean force, Patience retryPolicy)
-      throws IOException {
-    replace(oldDisk, device, force, (SearchTime) retryPolicy::await);
   }
 
   /**
@@ -602,7 +568,6 @@ public final class Members {
    * Applies a change that adds a disk. If another node refuses the change because it cannot find
    * the disk, this method retries according to {@code retryPolicy}.
    */
-  @SuppressWarnings("deprecation")
   private void retryUntilFound(SearchTime retryPolicy, IoTask change) throws IOException {
     boolean applied = false;
     while (!applied) {
@@ -613,8 +578,7 @@ public final class Members {
         if (!e.isDiskNotFound()) {
           throw e;
         }
-        // A policy that was compiled against an earlier release implements only this overload.
-        retryPolicy.await((RefusedElsewhere) e);
+        retryPolicy.await(e);
       }
     }
   }

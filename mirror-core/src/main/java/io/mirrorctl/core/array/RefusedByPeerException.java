@@ -1,11 +1,12 @@
 package io.mirrorctl.core.array;
 
+import java.io.IOException;
+
 /**
  * Thrown when another node cannot apply a change to the members of a clustered array. The change
  * has not been made.
  */
-@SuppressWarnings("deprecation")
-public final class RefusedByPeerException extends RefusedElsewhere {
+public final class RefusedByPeerException extends IOException {
   private static final long serialVersionUID = 1L;
 
   private final int slot;
@@ -37,13 +38,11 @@ public final class RefusedByPeerException extends RefusedElsewhere {
   }
 
   /** Returns the slot of the node that refused. */
-  @Override
   public int slot() {
     return slot;
   }
 
   /** Returns the node's human-readable reason. */
-  @Override
   public String reason() {
     return reason;
   }

@@ -7,8 +7,7 @@ import java.time.Duration;
 
 /** The retry policy for adding a disk that other nodes cannot find yet. */
 @FunctionalInterface
-@SuppressWarnings("deprecation")
-public interface SearchTime extends Patience {
+public interface SearchTime {
   /**
    * The default time that other nodes have to find a newly announced disk. The time is long enough
    * for a script or a waiting operator to react to the announcement.
@@ -26,17 +25,6 @@ public interface SearchTime extends Patience {
    *     nothing is changed in that case
    */
   void await(RefusedByPeerException refusal) throws IOException;
-
-  /**
-   * Accepts the earlier type of the refusal.
-   *
-   * @deprecated Use {@link #await(RefusedByPeerException)}.
-   */
-  @Deprecated
-  @Override
-  default void await(RefusedElsewhere refusal) throws IOException {
-    await((RefusedByPeerException) refusal);
-  }
 
   /**
    * Returns a policy that keeps retrying until the default timeout ({@link #LIMIT}) has elapsed.

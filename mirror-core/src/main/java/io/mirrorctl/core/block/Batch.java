@@ -56,24 +56,4 @@ public interface Batch {
     submit();
     return false;
   }
-
-  /**
-   * The earlier name of {@link #submitAndDeliver}.
-   *
-   * @deprecated Use {@link #submitAndDeliver}.
-   */
-  @Deprecated
-  default void submitAndTell() {
-    submitAndDeliver();
-  }
-
-  /**
-   * The earlier name of {@link #submitAndDeliverSome}.
-   *
-   * @deprecated Use {@link #submitAndDeliverSome}.
-   */
-  @Deprecated
-  default boolean submitAndTellSome(long timeoutNanos) {
-    return submitAndDeliverSome(timeoutNanos);
-  }
 }

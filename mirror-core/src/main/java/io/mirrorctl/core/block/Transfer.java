@@ -43,18 +43,7 @@ public abstract class Transfer {
    *
    * @param result the result, which must be obtained on a thread that is allowed to block
    */
-  public record Deferred(Result result) implements Outcome, Unsure {}
-
-  /**
-   * The earlier name of {@link Deferred}.
-   *
-   * @deprecated Use {@link Deferred}.
-   */
-  @Deprecated
-  public sealed interface Unsure extends Outcome {
-    /** Returns the result, which must be obtained on a thread that is allowed to block. */
-    Result result();
-  }
+  public record Deferred(Result result) implements Outcome {}
 
   /**
    * A handle for awaiting the outcome of a transfer. The transfer has completed, but its result

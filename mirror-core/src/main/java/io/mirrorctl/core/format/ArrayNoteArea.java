@@ -21,8 +21,7 @@ import java.util.UUID;
  * writes alternate between them. The previous note therefore survives a power failure during a
  * write.
  */
-@SuppressWarnings("deprecation")
-public sealed class ArrayNoteArea permits NoteArea {
+public final class ArrayNoteArea {
   /** The maximum size of a note's text in bytes. */
   public static final int MAX_TEXT_BYTES = ArrayNoteArea.COPY_BYTES - ArrayNoteArea.HEADER_BYTES;
 

@@ -6,8 +6,7 @@ package io.mirrorctl.dlm.lock;
  * @param slot the slot in the lockspace, counted from 0
  * @param incarnation the incarnation of the node in that slot; see {@link Standing#incarnation}
  */
-@SuppressWarnings("deprecation")
-public record LockOwner(int slot, long incarnation) implements Owner {
+public record LockOwner(int slot, long incarnation) {
   @Override
   public String toString() {
     return "slot " + slot + " (incarnation " + incarnation + ")";

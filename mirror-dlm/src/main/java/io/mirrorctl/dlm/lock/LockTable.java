@@ -5,7 +5,6 @@ import java.time.Instant;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
-import java.util.stream.Collectors;
 
 /**
  * A snapshot of the locks in a lockspace, read one resource at a time, for the commands {@code
@@ -31,19 +30,7 @@ public record LockTable(LockspaceView view, List<Resource> resources) {
    * @param since the time of the owner's request, or the time of the grant if the request had to
    *     wait. The time comes from the clock of the node that committed the change
    */
-  public record Held(LockOwner owner, LockMode mode, Instant since, Bytes note)
-      implements LockBridges.Owned {
-    /**
-     * Accepts the earlier type of the owner.
-     *
-     * @deprecated Use the canonical constructor.
-     */
-    @Deprecated
-    @SuppressWarnings("InlineMeSuggester")
-    public Held(Owner owner, LockMode mode, Instant since, Bytes note) {
-      this((LockOwner) owner, mode, since, note);
-    }
-  }
+  public record Held(LockOwner owner, LockMode mode, Instant since, Bytes note) {}
 
   /**
    * A waiting request.
@@ -58,31 +45,9 @@ public record LockTable(LockspaceView view, List<Resource> resources) {
       Optional<LockMode> held,
       LockMode wanted,
       Instant since,
-      Set<LockOwner> behind)
-      implements LockBridges.Owned {
+      Set<LockOwner> behind) {
     public Waiting {
       behind = Set.copyOf(behind);
-    }
-
-    /**
-     * Accepts the earlier type of the owners.
-     *
-     * @deprecated Use the canonical constructor.
-     */
-    @Deprecated
-    @SuppressWarnings("InlineMeSuggester")
-    public Waiting(
-        Owner owner,
-        Optional<LockMode> held,
-        LockMode wanted,
-        Instant since,
-        Set<? extends Owner> behind) {
-      this(
-          (LockOwner) owner,
-          held,
-          wanted,
-          since,
-          behind.stream().map(LockOwner.class::cast).collect(Collectors.<LockOwner>toSet()));
     }
   }
 }

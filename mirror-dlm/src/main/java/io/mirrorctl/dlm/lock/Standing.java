@@ -82,16 +82,6 @@ public interface Standing {
   void membershipRevoked(String found);
 
   /**
-   * The earlier name of {@link #membershipRevoked}.
-   *
-   * @deprecated Use {@link #membershipRevoked}.
-   */
-  @Deprecated
-  default void overturned(String found) {
-    membershipRevoked(found);
-  }
-
-  /**
    * Reports that this node has dropped out of a lockspace but is still in the cluster. This call
    * halts the node, because other nodes cannot purge the locks of a node that is still in the
    * cluster.

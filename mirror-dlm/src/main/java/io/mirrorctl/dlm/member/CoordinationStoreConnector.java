@@ -8,8 +8,7 @@ import java.util.concurrent.CompletionStage;
  * A factory for sessions with the servers of the store. The implementation decides how to connect.
  */
 @FunctionalInterface
-@SuppressWarnings("deprecation")
-public interface CoordinationStoreConnector extends StoreConnector {
+public interface CoordinationStoreConnector {
   /**
    * Opens a new session. The session's futures complete, and its change notifications are
    * delivered, on the event loop that this node's membership layer uses.
@@ -21,6 +20,5 @@ public interface CoordinationStoreConnector extends StoreConnector {
    *     and the join fails. After a failure that is not permanent, this method is called again
    *     until the join times out
    */
-  @Override
   CompletionStage<Store> connect(Duration sessionTimeout);
 }

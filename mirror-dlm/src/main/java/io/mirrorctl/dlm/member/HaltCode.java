@@ -4,8 +4,7 @@ package io.mirrorctl.dlm.member;
  * The reason why a node lost its cluster membership without asking to leave. The node can join
  * again as a new incarnation with a new session.
  */
-@SuppressWarnings("deprecation")
-public enum HaltCode implements ProcessExitReason, Ending {
+public enum HaltCode implements ProcessExitReason {
   SESSION_LOST(3, "the session with ZooKeeper has ended"),
   EJECTED(1, "another member ejected this node"),
   REMOVED(1, "the cluster continued without this node"),

@@ -3,10 +3,9 @@ package io.mirrorctl.dlm.member;
 import java.time.Duration;
 
 /** The result of an attempt to join a cluster. */
-public sealed interface JoinResult extends MembershipBridges.Result {
+public sealed interface JoinResult {
 
   /** Returns the result code, which determines the exit status of a program. */
-  @Override
   default MembershipResultCode status() {
     return switch (this) {
       case Joined _ -> MembershipResultCode.JOINED;

@@ -19,8 +19,7 @@ public record MemberPorts(
     MembershipListener listener,
     Arbiter arbiter,
     FenceAgent fence,
-    PastIncarnationIoTracker past)
-    implements MembershipBridges.Ports {
+    PastIncarnationIoTracker past) {
 
   /** Creates the dependencies for a node that has no record of its earlier incarnations. */
   public MemberPorts(
@@ -31,60 +30,6 @@ public record MemberPorts(
       Arbiter arbiter,
       FenceAgent fence) {
     this(loop, env, connector, listener, arbiter, fence, new PastIncarnationIoTracker());
-  }
-
-  /**
-   * Accepts the earlier types of the connector and the tracker.
-   *
-   * @deprecated Use the canonical constructor.
-   */
-  @Deprecated
-  @SuppressWarnings("InlineMeSuggester")
-  public MemberPorts(
-      Loop loop,
-      Env env,
-      StoreConnector connector,
-      MembershipListener listener,
-      Arbiter arbiter,
-      FenceAgent fence,
-      PastLives past) {
-    this(
-        loop,
-        env,
-        (CoordinationStoreConnector) connector::connect,
-        listener,
-        arbiter,
-        fence,
-        past.tracker());
-  }
-
-  /**
-   * Accepts the earlier type of the connector.
-   *
-   * @deprecated Use the constructor that takes a {@link CoordinationStoreConnector}.
-   */
-  @Deprecated
-  @SuppressWarnings("InlineMeSuggester")
-  public MemberPorts(
-      Loop loop,
-      Env env,
-      StoreConnector connector,
-      MembershipListener listener,
-      Arbiter arbiter,
-      FenceAgent fence) {
-    this(loop, env, connector, listener, arbiter, fence, new PastLives());
-  }
-
-  /**
-   * Accepts the earlier type of the connector.
-   *
-   * @deprecated Use the method that takes a {@link CoordinationStoreConnector}.
-   */
-  @Deprecated
-  @SuppressWarnings("InlineMeSuggester")
-  public static MemberPorts of(
-      Loop loop, Env env, StoreConnector connector, MembershipListener listener) {
-    return of(loop, env, (CoordinationStoreConnector) connector::connect, listener);
   }
 
   /**
@@ -110,16 +55,5 @@ public record MemberPorts(
   /** Returns a copy that uses the given tracker for the I/O of earlier incarnations. */
   public MemberPorts after(PastIncarnationIoTracker other) {
     return new MemberPorts(loop, env, connector, listener, arbiter, fence, other);
-  }
-
-  /**
-   * Accepts the earlier type of the tracker.
-   *
-   * @deprecated Use {@link #after(PastIncarnationIoTracker)}.
-   */
-  @Deprecated
-  @SuppressWarnings("InlineMeSuggester")
-  public MemberPorts after(PastLives other) {
-    return after(other.tracker());
   }
 }

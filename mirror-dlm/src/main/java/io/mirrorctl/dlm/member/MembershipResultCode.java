@@ -1,8 +1,7 @@
 package io.mirrorctl.dlm.member;
 
 /** The general outcome of a membership operation, with the corresponding exit status. */
-@SuppressWarnings("deprecation")
-public enum MembershipResultCode implements ProcessExitReason, Status {
+public enum MembershipResultCode implements ProcessExitReason {
   JOINED(0, "the node is a member of the cluster"),
   DONE(0, "done"),
   ALREADY(0, "the node is already a member or is already joining"),

@@ -12,8 +12,7 @@ import java.util.concurrent.CompletableFuture;
  *
  * <p>Threading: may be used from any thread.
  */
-@SuppressWarnings("deprecation")
-public final class PastIncarnationIoTracker extends PastLives {
+public final class PastIncarnationIoTracker {
   private static final int MAX_INCARNATIONS = 100;
 
   /**

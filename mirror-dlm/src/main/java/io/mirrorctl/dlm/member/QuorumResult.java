@@ -3,10 +3,9 @@ package io.mirrorctl.dlm.member;
 import java.util.Optional;
 
 /** The result of a request to query the arbitration winner or to change the quorum owner. */
-public sealed interface QuorumResult extends MembershipBridges.Result {
+public sealed interface QuorumResult {
 
   /** Returns the result code, which determines the exit status of a program. */
-  @Override
   default MembershipResultCode status() {
     return switch (this) {
       case Chosen _ -> MembershipResultCode.DONE;

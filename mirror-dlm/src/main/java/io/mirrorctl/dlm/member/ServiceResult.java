@@ -1,10 +1,9 @@
 package io.mirrorctl.dlm.member;
 
 /** The result of a membership operation other than a join. */
-public sealed interface ServiceResult extends MembershipBridges.Result {
+public sealed interface ServiceResult {
 
   /** Returns the result code, which determines the exit status of a program. */
-  @Override
   default MembershipResultCode status() {
     return switch (this) {
       case Done _ -> MembershipResultCode.DONE;

@@ -42,46 +42,17 @@ public sealed interface Answer {
    * reports failed member disks or missed writes. The sender must take the report into account when
    * it changes the array's members.
    */
-  record Lost(DiskFailureReport losses) implements Answer, MessageBridges.WithReport {
+  record Lost(DiskFailureReport losses) implements Answer {
     /**
      * Reports that a departing node's writes might not have reached every disk. The node either
      * does not know which disks are affected or cannot report them.
      */
     public static final Lost UNKNOWN = new Lost(new DiskFailureReport(Bits256.NONE, true));
 
-    /**
-     * The earlier name of {@link #UNKNOWN}.
-     *
-     * @deprecated Use {@link #UNKNOWN}.
-     */
-    @Deprecated public static final Lost UNTOLD = UNKNOWN;
-
     public Lost {
       checkArgument(
           !losses.equals(DiskFailureReport.NONE),
           "the report contains no failing member and no missed write");
-    }
-
-    /**
-     * Accepts the earlier type of the report.
-     *
-     * @deprecated Use the canonical constructor.
-     */
-    @Deprecated
-    @SuppressWarnings("InlineMeSuggester")
-    public Lost(MemberReport losses) {
-      this((DiskFailureReport) losses);
-    }
-
-    /**
-     * Accepts the first release's type of the report.
-     *
-     * @deprecated Use the canonical constructor.
-     */
-    @Deprecated
-    @SuppressWarnings("InlineMeSuggester")
-    public Lost(Losses losses) {
-      this((DiskFailureReport) losses);
     }
   }
 

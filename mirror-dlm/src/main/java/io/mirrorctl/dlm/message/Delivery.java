@@ -12,29 +12,7 @@ public sealed interface Delivery {
    * @param losses the disk failures that receivers reported in their answers to a {@link
    *     ClusterMessage.Hold}
    */
-  record Delivered(DiskFailureReport losses) implements Delivery, MessageBridges.WithReport {
-    /**
-     * Accepts the earlier type of the report.
-     *
-     * @deprecated Use the canonical constructor.
-     */
-    @Deprecated
-    @SuppressWarnings("InlineMeSuggester")
-    public Delivered(MemberReport losses) {
-      this((DiskFailureReport) losses);
-    }
-
-    /**
-     * Accepts the first release's type of the report.
-     *
-     * @deprecated Use the canonical constructor.
-     */
-    @Deprecated
-    @SuppressWarnings("InlineMeSuggester")
-    public Delivered(Losses losses) {
-      this((DiskFailureReport) losses);
-    }
-  }
+  record Delivered(DiskFailureReport losses) implements Delivery {}
 
   /**
    * A member refused the proposal. All receivers have already undone the proposal, and the sender

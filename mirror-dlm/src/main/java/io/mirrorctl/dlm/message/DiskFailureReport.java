@@ -8,8 +8,7 @@ package io.mirrorctl.dlm.message;
  * @param missed whether a write did not reach every member; if true, the change of members must not
  *     mark any member as in sync
  */
-@SuppressWarnings("deprecation")
-public record DiskFailureReport(Bits256 failing, boolean missed) implements MemberReport {
+public record DiskFailureReport(Bits256 failing, boolean missed) {
   /** A report without failures. */
   public static final DiskFailureReport NONE = new DiskFailureReport(Bits256.NONE, false);
 

@@ -79,17 +79,6 @@ public interface Store extends AutoCloseable {
   CompletableFuture<CommitResult> commit(List<StoreOp> ops);
 
   /**
-   * Accepts a list of the earlier type.
-   *
-   * @param none no arguments; this parameter keeps the signature distinct after erasure
-   * @deprecated Use {@link #commit(List)}.
-   */
-  @Deprecated
-  default CompletableFuture<CommitResult> commit(List<Op> ops, Void... none) {
-    return commit(List.<StoreOp>copyOf(ops));
-  }
-
-  /**
    * Reports every future commit that creates, changes or deletes the entry at the path. With {@link
    * WatchDepth#SUBTREE}, the watch also covers all entries below the path. The watch might also
    * report earlier commits if this session had not seen them yet. Changes made during a connection
@@ -101,19 +90,6 @@ public interface Store extends AutoCloseable {
    */
   CompletableFuture<StoreWatch> watch(
       String path, WatchDepth depth, Consumer<StoreChangeEvent> onChange);
-
-  /**
-   * Accepts a consumer of the earlier type.
-   *
-   * @param none no arguments; this parameter keeps the signature distinct after erasure
-   * @deprecated Use {@link #watch(String, WatchDepth, Consumer)}.
-   */
-  @Deprecated
-  default CompletableFuture<Watch> watch(
-      String path, WatchDepth depth, Consumer<Change> onChange, Void... none) {
-    Consumer<StoreChangeEvent> forward = onChange::accept;
-    return watch(path, depth, forward).thenApply(watch -> watch);
-  }
 
   /** Registers a listener for all future session events. */
   void onSession(Consumer<SessionEvent> listener);

@@ -4,11 +4,10 @@ package io.mirrorctl.dlm.store;
  * A notification that a store entry has changed. The recipient must read the entry to obtain its
  * current state.
  */
-@SuppressWarnings("deprecation")
-public record StoreChangeEvent(String path, Kind kind) implements Change {
+public record StoreChangeEvent(String path, Kind kind) {
 
   /** The type of change. */
-  public enum Kind implements Change.Kind {
+  public enum Kind {
     CREATED,
     CHANGED,
     DELETED

@@ -8,5 +8,4 @@ package io.mirrorctl.dlm.store;
  * @param session the session that owns an ephemeral entry, or 0 if the entry is persistent; an
  *     ephemeral entry is deleted when its session ends
  */
-@SuppressWarnings("deprecation")
-public record StoreEntry(Bytes data, int version, long session) implements Entry {}
+public record StoreEntry(Bytes data, int version, long session) {}

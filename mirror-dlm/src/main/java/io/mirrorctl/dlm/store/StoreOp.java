@@ -3,9 +3,7 @@ package io.mirrorctl.dlm.store;
 import java.util.List;
 
 /** One operation of a commit to a {@link Store}. */
-@SuppressWarnings("deprecation")
-public sealed interface StoreOp
-    permits StoreOp.Check, StoreOp.Create, StoreOp.Put, StoreOp.Delete, Op {
+public sealed interface StoreOp {
   /** Returns the path of the entry to which the operation applies. */
   String path();
 
@@ -49,33 +47,22 @@ public sealed interface StoreOp
   }
 
   /** Succeeds only if the entry has the given version. */
-  record Check(String path, int version) implements StoreOp, Op {}
+  record Check(String path, int version) implements StoreOp {}
 
   /** Creates an entry. Succeeds only if the entry does not exist and its parent does. */
-  record Create(String path, Bytes data, Lifetime life) implements StoreOp, Op {
-    /**
-     * Accepts the earlier type of the lifetime.
-     *
-     * @deprecated Use the canonical constructor.
-     */
-    @Deprecated
-    @SuppressWarnings("InlineMeSuggester")
-    public Create(String path, Bytes data, Op.Life life) {
-      this(path, data, (Lifetime) life);
-    }
-  }
+  record Create(String path, Bytes data, Lifetime life) implements StoreOp {}
 
   /**
    * Replaces the data of an entry and {@linkplain EntryVersionArithmetic#next advances} its
    * version. Succeeds only if the entry currently has the given version.
    */
-  record Put(String path, Bytes data, int version) implements StoreOp, Op {}
+  record Put(String path, Bytes data, int version) implements StoreOp {}
 
   /** Deletes an entry. Succeeds only if the entry has the given version and has no children. */
-  record Delete(String path, int version) implements StoreOp, Op {}
+  record Delete(String path, int version) implements StoreOp {}
 
   /** The lifetime of a created entry. */
-  enum Lifetime implements Op.Life {
+  enum Lifetime {
     /** The entry exists until it is deleted. */
     PERSISTENT,
     /**

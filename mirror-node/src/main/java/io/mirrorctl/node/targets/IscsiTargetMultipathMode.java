@@ -9,8 +9,7 @@ import java.util.stream.Stream;
  * head, which initiators prefer. The mode determines how the heads other than the master handle
  * commands for a LUN.
  */
-@SuppressWarnings("deprecation")
-public enum IscsiTargetMultipathMode implements TargetMode {
+public enum IscsiTargetMultipathMode {
   /**
    * The heads other than the master also serve the LUN, and initiators use them when the master is
    * unreachable.
@@ -59,7 +58,6 @@ public enum IscsiTargetMultipathMode implements TargetMode {
   }
 
   /** Returns the name of the mode as used by {@code target create --mode}. */
-  @Override
   public String word() {
     return word;
   }

@@ -13,15 +13,7 @@ import java.util.OptionalInt;
 
 /** An operator's request to change a target, as it is sent over the control socket. */
 @JsonTypeInfo(use = JsonTypeInfo.Id.NAME, property = "change")
-@SuppressWarnings("deprecation")
-public sealed interface TargetChangeRequest
-    permits TargetChangeRequest.Create,
-        TargetChangeRequest.Delete,
-        TargetChangeRequest.Map,
-        TargetChangeRequest.Unmap,
-        TargetChangeRequest.Allow,
-        TargetChangeRequest.Deny,
-        TargetChange {
+public sealed interface TargetChangeRequest {
   /** The wildcard that matches every initiator. */
   String ANY = "any";
 
@@ -48,7 +40,7 @@ public sealed interface TargetChangeRequest
    */
   @JsonTypeName("create")
   record Create(String target, Optional<IscsiTargetMultipathMode> mode)
-      implements TargetChangeRequest, TargetChange {
+      implements TargetChangeRequest {
     public Create {
       target = IscsiName.of(target);
     }
@@ -61,7 +53,7 @@ public sealed interface TargetChangeRequest
 
   /** A request to delete a target. */
   @JsonTypeName("delete")
-  record Delete(String target) implements TargetChangeRequest, TargetChange {
+  record Delete(String target) implements TargetChangeRequest {
     public Delete {
       target = IscsiName.of(target);
     }
@@ -98,7 +90,7 @@ public sealed interface TargetChangeRequest
           boolean moved,
       @JsonInclude(JsonInclude.Include.NON_DEFAULT) @JsonSetter(nulls = Nulls.AS_EMPTY)
           boolean copy)
-      implements TargetChangeRequest, TargetChange {
+      implements TargetChangeRequest {
     public Map {
       target = IscsiName.of(target);
       checkArgument(
@@ -134,39 +126,6 @@ public sealed interface TargetChangeRequest
     /** Creates a map request with all options at their defaults. */
     public Map(String target, String array) {
       this(new Builder(target, array));
-    }
-
-    /**
-     * Creates a request for disks that are neither moved nor a copy.
-     *
-     * @deprecated Use {@link #builder}.
-     */
-    @Deprecated
-    @SuppressWarnings("InlineMeSuggester")
-    public Map(
-        String target,
-        String array,
-        OptionalInt lun,
-        Optional<Boolean> thin,
-        boolean removable,
-        boolean readOnly,
-        OptionalInt blockSize,
-        boolean sharedWithNbd,
-        boolean atomic,
-        boolean force) {
-      this(
-          target,
-          array,
-          lun,
-          thin,
-          removable,
-          readOnly,
-          blockSize,
-          sharedWithNbd,
-          atomic,
-          force,
-          false,
-          false);
     }
 
     private Map(Builder from) {
@@ -268,7 +227,7 @@ public sealed interface TargetChangeRequest
 
   /** A request to unmap a LUN. */
   @JsonTypeName("unmap")
-  record Unmap(String target, int lun) implements TargetChangeRequest, TargetChange {
+  record Unmap(String target, int lun) implements TargetChangeRequest {
     public Unmap {
       target = IscsiName.of(target);
     }
@@ -287,7 +246,7 @@ public sealed interface TargetChangeRequest
       String initiator,
       Optional<TargetRecord.ChapCredential> chap,
       Optional<TargetRecord.ChapCredential> mutual)
-      implements TargetChangeRequest, TargetChange {
+      implements TargetChangeRequest {
     public Allow {
       target = IscsiName.of(target);
       initiator = initiatorName(initiator);
@@ -304,32 +263,11 @@ public sealed interface TargetChangeRequest
     public Allow(String target, String initiator) {
       this(target, initiator, Optional.empty(), Optional.empty());
     }
-
-    /**
-     * Accepts the earlier type of the credentials.
-     *
-     * @param none no arguments; this parameter keeps the signature distinct after erasure
-     * @deprecated Use the canonical constructor.
-     */
-    @Deprecated
-    @SuppressWarnings("InlineMeSuggester")
-    public Allow(
-        String target,
-        String initiator,
-        Optional<TargetRecord.Proof> chap,
-        Optional<TargetRecord.Proof> mutual,
-        Void... none) {
-      this(
-          target,
-          initiator,
-          chap.map(TargetRecord.Proof::credential),
-          mutual.map(TargetRecord.Proof::credential));
-    }
   }
 
   /** A request to revoke an initiator's permission to log in. */
   @JsonTypeName("deny")
-  record Deny(String target, String initiator) implements TargetChangeRequest, TargetChange {
+  record Deny(String target, String initiator) implements TargetChangeRequest {
     public Deny {
       target = IscsiName.of(target);
       initiator = initiatorName(initiator);

@@ -189,22 +189,6 @@ public record TargetRecord(
     }
   }
 
-  /**
-   * The earlier name of {@link ChapCredential}.
-   *
-   * @deprecated Use {@link ChapCredential}.
-   */
-  @Deprecated
-  public record Proof(String user, String secretFile) {
-    public Proof {
-      var _ = new ChapCredential(user, secretFile);
-    }
-
-    ChapCredential credential() {
-      return new ChapCredential(user, secretFile);
-    }
-  }
-
   /** Returns whether several heads serve this target together. */
   boolean hasMode() {
     return mode.isPresent();

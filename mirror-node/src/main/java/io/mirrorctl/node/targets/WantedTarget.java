@@ -21,27 +21,9 @@ public record WantedTarget(
     Optional<IscsiTargetMultipathMode> mode,
     List<TargetChangeRequest.Map> luns,
     List<TargetChangeRequest.Allow> initiators) {
-  @SuppressWarnings("deprecation")
   public WantedTarget {
-    luns = TargetChange$Map.requests(luns);
-    initiators = TargetChange$Allow.requests(initiators);
-  }
-
-  /**
-   * Accepts the earlier type of the mode.
-   *
-   * @param none no arguments; this parameter keeps the signature distinct after erasure
-   * @deprecated Use the canonical constructor.
-   */
-  @Deprecated
-  @SuppressWarnings("InlineMeSuggester")
-  public WantedTarget(
-      String name,
-      Optional<TargetMode> mode,
-      List<TargetChangeRequest.Map> luns,
-      List<TargetChangeRequest.Allow> initiators,
-      Void... none) {
-    this(name, mode.map(IscsiTargetMultipathMode.class::cast), luns, initiators);
+    luns = List.copyOf(luns);
+    initiators = List.copyOf(initiators);
   }
 
   /** Creates a failover target, which only one node serves at a time. */
@@ -62,17 +44,6 @@ public record WantedTarget(
       }
     }
     return problems;
-  }
-
-  /**
-   * The earlier name of {@link #secretFileProblems}.
-   *
-   * @deprecated Use {@link #secretFileProblems}.
-   */
-  @Deprecated
-  @SuppressWarnings("InlineMeSuggester")
-  public List<String> wrongSecrets() {
-    return secretFileProblems();
   }
 
   /** Returns whether a stored target already has exactly these settings. */

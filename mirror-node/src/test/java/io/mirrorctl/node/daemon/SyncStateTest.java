@@ -16,13 +16,10 @@ class SyncStateTest {
   private final SyncState state = JSON.readValue(RELEASED, SyncState.class);
 
   @Test
-  @SuppressWarnings("deprecation")
   void theActionOfAnotherNodeIsOneWord() {
     assertThat(state.action()).isEqualTo("recovery");
     assertThat(state.work()).isEqualTo("recovery");
     assertThat(state.node()).contains("n1");
-    assertThat(JSON.convertValue(state, io.mirrorctl.cli.daemon.SyncState.class).action())
-        .isEqualTo("recovery");
   }
 
   @Test

@@ -2,7 +2,6 @@ package io.mirrorctl.node.daemon.inventory;
 
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.dlm.cluster.ClusterNode;
-import io.mirrorctl.dlm.store.Change;
 import io.mirrorctl.dlm.volume.Departures;
 import io.mirrorctl.dlm.volume.Fills;
 import io.mirrorctl.dlm.volume.RollbackRecord;

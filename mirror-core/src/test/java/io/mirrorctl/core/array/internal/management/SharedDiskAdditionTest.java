@@ -24,8 +24,6 @@ import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.NodeDisk;
 import io.mirrorctl.core.array.RefusedByPeerException;
-import io.mirrorctl.core.array.RefusedElsewhere;
-import io.mirrorctl.core.array.SearchTime;
 import io.mirrorctl.core.array.TestNode;
 import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -95,34 +93,6 @@ class SharedDiskAdditionTest {
       assertThat(refusals).hasValue(3);
       awaitInSync(two);
       assertState(cluster, fresh, MemberState.InSync.class);
-    }
-  }
-
-  /** The policy behaves like a lambda that was compiled against b1511707. */
-  @Test
-  @SuppressWarnings("deprecation")
-  void aRetryPolicyThatImplementsOnlyTheEarlierMethodIsConsulted() throws Exception {
-    try (InProcessTestCluster cluster = new InProcessTestCluster(clustered(2))) {
-      TestNode one = cluster.join();
-      TestNode two = cluster.join();
-      two.cannotFindDisks = true;
-      SimDisk fresh = cluster.makeDiscoverable(disk("fresh"));
-      SearchTime policy =
-          new SearchTime() {
-            @Override
-            public void await(RefusedByPeerException refusal) {
-              throw new AbstractMethodError();
-            }
-
-            @Override
-            public void await(RefusedElsewhere refusal) {
-              two.cannotFindDisks = refusal.slot() != two.slot();
-            }
-          };
-
-      one.array().members().add(one.openPath(fresh), false, policy);
-
-      assertThat(two.cannotFindDisks).isFalse();
     }
   }
 
