@@ -58,7 +58,6 @@
     <xz.version>1.12</xz.version>
     <jazzer.version>0.30.0</jazzer.version>
     <testcontainers.version>2.0.5</testcontainers.version>
-    <japicmp.version>0.27.0</japicmp.version>
     <errorprone.version>2.50.0</errorprone.version>
     <nullaway.version>0.14.4</nullaway.version>
     <googleJavaFormat.version>2.0.0</googleJavaFormat.version>

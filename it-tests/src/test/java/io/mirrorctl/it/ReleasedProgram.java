@@ -107,7 +107,7 @@ final class ReleasedProgram {
     Tool.of(jar, "--create", "--no-compress", "--file", jar(), "-C", classes(), ".").run();
     for (String main :
         List.of("io.mirrorctl.cli.Rehearsal", "io.mirrorctl.cli.ClassArchiveTrainingRun")) {
-      if (Files.exists(classes().resolve(ApiSurface.classFile(main)))) {
+      if (Files.exists(classes().resolve(main.replace('.', '/') + ".class"))) {
         Path scratch = Files.createTempDirectory("training");
         try {
           String dump = "-XX:ArchiveClassesAtExit=" + archive();

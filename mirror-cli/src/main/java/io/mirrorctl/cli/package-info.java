@@ -1,6 +1,2 @@
-/**
- * The entry point and the logging setup of the {@code mirrorctl} program.
- *
- * <p>Not API: may change in any release.
- */
+/** The entry point and the logging setup of the {@code mirrorctl} program. */
 package io.mirrorctl.cli;

@@ -16,7 +16,9 @@ import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.core.block.SparseFileInitializer;
 import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.Internal;
 import io.mirrorctl.core.resync.SyncThread;
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -39,6 +41,7 @@ import java.util.Optional;
  * <p>Run the JVM with {@code --enable-native-access=ALL-UNNAMED}, because disks are accessed
  * through the C library.
  */
+@Api
 public final class LocalMirror implements Mirror {
   private static final ApiOptionNames ASSEMBLY_OPTIONS =
       new ApiOptionNames(
@@ -249,6 +252,7 @@ public final class LocalMirror implements Mirror {
    * @param name the name of the array in messages
    * @param devices the members, which are closed with the array or when this method fails
    */
+  @Internal
   public static LocalMirror assemble(
       String name, List<? extends BlockDevice> devices, ArrayOptions options, Env env)
       throws IOException {

@@ -1,6 +1,2 @@
-/**
- * Mirrors for Java programs. {@link LocalMirror} is the entry point.
- *
- * <p>API: {@link LocalMirror} and {@link Mirror}. The rest may change in any release.
- */
+/** Mirrors for Java programs. {@link LocalMirror} is the entry point. */
 package io.mirrorctl.core;

@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm;
 
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.dlm.lock.LockMode;
 import java.io.IOException;
 
@@ -8,6 +9,7 @@ import java.io.IOException;
  * lock, and the conversion would have to queue behind that request. For example, this deadlock
  * occurs when two readers both upgrade. The lock remains held in its previous mode.
  */
+@Api
 public final class ConversionDeadlockException extends IOException {
   private static final long serialVersionUID = 1;
 

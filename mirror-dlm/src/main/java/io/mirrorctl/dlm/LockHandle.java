@@ -2,6 +2,7 @@ package io.mirrorctl.dlm;
 
 import static com.google.common.base.Preconditions.checkState;
 
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.ValueBlock;
@@ -18,6 +19,7 @@ import org.jspecify.annotations.Nullable;
  * A lock that {@link Locks#acquire} has granted. Any thread can use or close the handle, but calls
  * to {@link #convert} and {@link #setValue} must not overlap.
  */
+@Api
 public final class LockHandle implements AutoCloseable {
   static final String LEASE_EXPIRED =
       "the lease expired, because ZooKeeper was unreachable or this process was paused";

@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm;
 
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
@@ -69,6 +70,7 @@ import org.jspecify.annotations.Nullable;
  * message is withdrawn. Lock releases, membership changes and the messages of a transaction always
  * run to completion.
  */
+@Api
 public final class LockManager implements AutoCloseable {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(LockManager.class);
   static final Duration JOIN_TIMEOUT = Duration.ofSeconds(60);

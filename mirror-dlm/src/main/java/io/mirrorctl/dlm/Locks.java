@@ -3,6 +3,7 @@ package io.mirrorctl.dlm;
 import static com.google.common.base.Preconditions.checkState;
 
 import com.google.common.base.Throwables;
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
@@ -43,6 +44,7 @@ import org.apache.curator.framework.CuratorFramework;
  * <p>The methods that create an instance throw {@link InterruptedIOException} if the thread is
  * interrupted, and leave its interrupt status set.
  */
+@Api
 public final class Locks implements AutoCloseable {
   /** The maximum number of characters in a lock name. */
   public static final int MAX_NAME_LENGTH = 1024;

@@ -24,6 +24,7 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Arrays;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
@@ -68,6 +69,8 @@ public final class ReferencePages {
         events(),
         "exit-codes.md",
         exitCodes(),
+        "java.md",
+        java(),
         "metrics.md",
         metrics(),
         "problems.md",
@@ -317,6 +320,27 @@ public final class ReferencePages {
                     metric.type().name().toLowerCase(Locale.ROOT),
                     codes(metric.labels()),
                     escaped(metric.help()))));
+  }
+
+  private static String java() {
+    var packages = new LinkedHashMap<String, StringBuilder>();
+    for (Class<?> type : ApiSurface.types()) {
+      List<String> lines = ApiSurface.describe(type);
+      StringBuilder text =
+          packages.computeIfAbsent(type.getPackageName(), _ -> new StringBuilder());
+      text.append("\n%s %s\n".formatted(lines.getFirst(), type.getName()));
+      lines.stream().skip(1).forEach(line -> text.append("  ").append(line).append('\n'));
+    }
+    return page(
+        "Java API",
+        """
+        Later releases keep these types and members compatible. The [guide](../java.md) shows how to use them, and their Javadoc has the contracts.
+        """,
+        packages.entrySet().stream()
+            .map(one ->
+                "## %s\n\n```%s```\n"
+                    .formatted(one.getKey(), ApiSurface.unqualified(one.getValue().toString())))
+            .collect(joining("\n")));
   }
 
   private static String table(String head, Stream<String> rows) {

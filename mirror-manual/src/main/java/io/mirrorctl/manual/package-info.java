@@ -1,8 +1,6 @@
 /**
  * Build tools that generate the manual pages and {@code docs/reference} from the commands, and the
  * third-party notices and the SBOM from a package. These tools are not shipped.
- *
- * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.manual;

@@ -6,6 +6,7 @@ import io.mirrorctl.core.array.ArrayException.Option;
 import io.mirrorctl.core.array.NewArray;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.copy.ImageSink;
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.net.Endpoint;
@@ -65,6 +66,7 @@ import java.util.function.Consumer;
  * a program uses TLS before it starts its first node, it must call {@link
  * io.mirrorctl.net.TlsKeys#keep} ahead of that use.
  */
+@Api
 public final class MirrorNode implements Closeable {
   private final NodeDaemon node;
 

@@ -3,6 +3,7 @@ package io.mirrorctl.node;
 import static java.util.stream.Collectors.toSet;
 
 import io.mirrorctl.core.array.NewFiles;
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.dlm.store.StoreException;
@@ -34,6 +35,7 @@ import java.util.Set;
  * <p>Threading: only one thread at a time may create or change the cluster; any thread may use the
  * nodes.
  */
+@Api
 public final class TestCluster implements AutoCloseable {
   private static final Duration DEFAULT_SESSION_TIMEOUT = Duration.ofSeconds(9);
   private static final int TICKS_PER_SESSION = 5;

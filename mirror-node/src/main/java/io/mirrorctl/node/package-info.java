@@ -1,7 +1,5 @@
 /**
  * Nodes that Java programs can embed. {@link io.mirrorctl.node.MirrorNode} is the entry point, and
  * {@link io.mirrorctl.node.TestCluster} helps to test such programs.
- *
- * <p>API: all.
  */
 package io.mirrorctl.node;

@@ -1,5 +1,7 @@
 package io.mirrorctl.nbd;
 
+import io.mirrorctl.core.env.Api;
+import io.mirrorctl.core.env.Internal;
 import io.mirrorctl.net.TlsContexts;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -20,6 +22,7 @@ import java.util.Optional;
  * @param policy a file that may list hosts with which the client uses TLS even at {@code nbd://}
  *     URLs, and the certificates for them. It is read for each connection, and need not exist
  */
+@Api
 public record NbdClientTls(
     Optional<Path> authorities,
     Optional<Path> certificate,
@@ -97,6 +100,7 @@ public record NbdClientTls(
    *
    * @throws IOException if a file is unusable; the message names the file and the problem
    */
+  @Internal
   public void check() throws IOException {
     TlsContexts.client(certificate, key, authorities);
   }

@@ -1,5 +1,6 @@
 package io.mirrorctl.nbd;
 
+import io.mirrorctl.core.env.Api;
 import java.nio.file.Path;
 import java.util.Optional;
 
@@ -13,6 +14,7 @@ import java.util.Optional;
  * @param clientAuthority a PEM file with certificate authorities, one of which must have signed
  *     each client's certificate; empty if clients need no certificate
  */
+@Api
 public record NbdTls(
     Mode mode, Optional<Path> certificates, Optional<Path> key, Optional<Path> clientAuthority) {
 

@@ -1,6 +1,7 @@
 package io.mirrorctl.net;
 
 import com.google.common.net.InetAddresses;
+import io.mirrorctl.core.env.Api;
 import java.net.InetAddress;
 
 /**
@@ -9,6 +10,7 @@ import java.net.InetAddress;
  * @param first any address in the range
  * @param bits the prefix length in bits
  */
+@Api
 public record AddressRange(InetAddress first, int bits) {
 
   public AddressRange {

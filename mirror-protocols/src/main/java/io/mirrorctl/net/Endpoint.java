@@ -1,9 +1,11 @@
 package io.mirrorctl.net;
 
 import com.google.common.net.HostAndPort;
+import io.mirrorctl.core.env.Api;
 import java.nio.file.Path;
 
 /** The address at which a server listens or to which a client connects. */
+@Api
 public sealed interface Endpoint {
 
   /**

@@ -1,5 +1,6 @@
 package io.mirrorctl.net;
 
+import io.mirrorctl.core.env.Api;
 import java.security.Security;
 
 /**
@@ -11,6 +12,7 @@ import java.security.Security;
  * closes the connection if it receives more than eight key update requests per second. GnuTLS can
  * also corrupt data in transit when it receives repeated key update requests.
  */
+@Api
 public final class TlsKeys {
   private static final String NEVER = "KeyUpdate 2^62";
 

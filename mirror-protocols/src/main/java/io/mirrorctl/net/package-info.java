@@ -2,8 +2,5 @@
  * Infrastructure shared by the block device servers, regardless of protocol: sockets, the threads,
  * memory limits and timeouts of connections, and the dispatch of requests to a device and of
  * replies back.
- *
- * <p>API: {@link Endpoint}, {@link AddressRange} and {@link TlsKeys}. The rest may change in any
- * release.
  */
 package io.mirrorctl.net;

@@ -9,8 +9,6 @@
  *       may run, and {@code ScsiTaskDispatcher} runs it or forwards it to the master node.
  *   <li>{@code OpcodeTable} is the command table. It lists the classes that implement the commands.
  * </ul>
- *
- * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.scsi;

@@ -1,8 +1,6 @@
 /**
  * Runs an array's mount, services and address on this host while the host holds the array's
  * failover lease. {@code io.mirrorctl.nbd.failover} decides which host that is.
- *
- * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.attach.failover;

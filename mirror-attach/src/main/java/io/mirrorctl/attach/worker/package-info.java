@@ -15,8 +15,8 @@
  *   <li>{@code UsableNodeFinder} finds the next node.
  * </ul>
  *
- * <p>Not API: may change in any release. However, a new worker must accept the {@code RequestLog},
- * {@code WorkerConfig} and {@code SupervisorWorkerChannel} of every earlier supervisor.
+ * <p>A new worker must accept the {@code RequestLog}, {@code WorkerConfig} and {@code
+ * SupervisorWorkerChannel} of every earlier supervisor.
  */
 @NullMarked
 package io.mirrorctl.attach.worker;

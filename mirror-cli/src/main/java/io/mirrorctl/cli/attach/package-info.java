@@ -1,8 +1,6 @@
 /**
  * The commands {@code attach} and {@code detach}, and the host configuration that they write. The
  * daemon that {@code attach} starts is in {@code io.mirrorctl.attach}.
- *
- * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.cli.attach;

@@ -3,7 +3,5 @@
  * {@link CommandGroup} lists all commands. Each command is a class in a subpackage of this package,
  * or is located next to code that only that command uses. A command parses its arguments, calls the
  * engine or a node, and builds a report.
- *
- * <p>Not API: may change in any release.
  */
 package io.mirrorctl.cli.command;

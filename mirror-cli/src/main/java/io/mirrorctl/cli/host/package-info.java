@@ -1,8 +1,4 @@
-/**
- * The files and systemd units through which commands configure a host.
- *
- * <p>Not API: may change in any release.
- */
+/** The files and systemd units through which commands configure a host. */
 @NullMarked
 package io.mirrorctl.cli.host;
 

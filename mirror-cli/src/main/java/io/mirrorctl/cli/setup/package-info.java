@@ -6,8 +6,6 @@
  * {@code HostConfigFileGenerator} renders those settings as files, and {@code HostConfigInstaller}
  * applies the difference to the host. {@code PoolPlanner} and {@code PoolPreparer} do the same for
  * pools. {@code OperatorEdits} carries the operator's own settings over into the new files.
- *
- * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.cli.setup;

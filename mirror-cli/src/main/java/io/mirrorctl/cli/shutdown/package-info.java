@@ -1,8 +1,6 @@
 /**
  * The service that orders this host's shutdown among those of other hosts. See
  * docs/protocols/shutdown.md.
- *
- * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.cli.shutdown;

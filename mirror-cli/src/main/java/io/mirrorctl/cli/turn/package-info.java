@@ -1,8 +1,6 @@
 /**
  * Decides when {@code mirrorctl upgrade} may restart the services of this host. {@code UpgradeTurn}
  * is the entry point.
- *
- * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.cli.turn;

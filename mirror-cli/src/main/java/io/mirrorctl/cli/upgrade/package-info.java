@@ -7,8 +7,6 @@
  * io.mirrorctl.cli.turn.UpgradeTurn}, and {@code AttachmentUpgrade} reloads the attachments. The
  * work is derived from the running processes, so a repeated command continues where the last one
  * stopped.
- *
- * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.cli.upgrade;

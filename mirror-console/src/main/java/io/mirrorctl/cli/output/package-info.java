@@ -1,7 +1,5 @@
 /**
  * The output of commands: reports and their rendering, errors and exit statuses, sizes, and
  * progress. This package does not depend on arrays.
- *
- * <p>Not API: may change in any release.
  */
 package io.mirrorctl.cli.output;

@@ -1,6 +1,7 @@
 package io.mirrorctl.core.array;
 
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Api;
 
 /**
  * An event in an array, reported to the programs that monitor it.
@@ -9,6 +10,7 @@ import io.mirrorctl.core.block.SectorRange;
  * handles events should therefore give every {@code switch} a {@code default} branch, and use
  * accessors instead of record patterns.
  */
+@Api
 public sealed interface ArrayEvent {
 
   /** A member disk was marked faulty and is no longer used. */

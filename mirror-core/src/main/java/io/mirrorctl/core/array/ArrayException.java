@@ -2,6 +2,8 @@ package io.mirrorctl.core.array;
 
 import com.google.common.base.Throwables;
 import com.google.common.collect.ImmutableSet;
+import io.mirrorctl.core.env.Api;
+import io.mirrorctl.core.env.Internal;
 import java.io.IOException;
 import java.util.EnumSet;
 import java.util.List;
@@ -11,6 +13,7 @@ import java.util.Set;
  * Thrown when an operation on an array, or a request to create or assemble an array, was not
  * carried out. Nothing was changed.
  */
+@Api
 public final class ArrayException extends IOException {
   private static final long serialVersionUID = 1L;
 
@@ -39,6 +42,7 @@ public final class ArrayException extends IOException {
   }
 
   /** A command-line option that a message offers as a way to proceed. */
+  @Internal
   public enum Option {
     RUN("--run"),
     FORCE("--force"),
@@ -80,21 +84,25 @@ public final class ArrayException extends IOException {
   }
 
   /** Returns an exception for an operation that is impossible. */
+  @Internal
   public static ArrayException failed(String message) {
     return new ArrayException(Reason.FAILED, message, null);
   }
 
   /** Returns an exception for an operation that is impossible because of another error. */
+  @Internal
   public static ArrayException failed(String message, Throwable cause) {
     return new ArrayException(Reason.FAILED, message, cause);
   }
 
   /** Returns an exception for an operation that is refused to protect data. */
+  @Internal
   public static ArrayException refused(String message) {
     return new ArrayException(Reason.PROTECTED, message, null);
   }
 
   /** Returns an equivalent exception whose message begins with the name of the array. */
+  @Internal
   public ArrayException about(String array) {
     if (getMessage().startsWith(array + " ") || getMessage().startsWith(array + ":")) {
       return this;
@@ -106,11 +114,13 @@ public final class ArrayException extends IOException {
   }
 
   /** Returns the message without the name of the array, if {@link #about} added that name. */
+  @Internal
   public String withoutArrayName() {
     return getMessage().substring(prefixLength);
   }
 
   /** Returns an equivalent exception whose message begins with the given causes. */
+  @Internal
   public ArrayException after(List<String> causes) {
     return causes.isEmpty()
         ? this
@@ -118,6 +128,7 @@ public final class ArrayException extends IOException {
   }
 
   /** Returns a copy of this exception with a remedy. */
+  @Internal
   public ArrayException withRemedy(Remedy needed) {
     var copy = new ArrayException(reason, needed, getMessage(), getCause());
     copy.prefixLength = prefixLength;
@@ -126,6 +137,7 @@ public final class ArrayException extends IOException {
   }
 
   /** Returns a copy of this exception that records which options its message offers. */
+  @Internal
   public ArrayException offering(Option... offered) {
     ArrayException copy = withRemedy(remedy);
     copy.options = ImmutableSet.copyOf(offered);
@@ -133,6 +145,7 @@ public final class ArrayException extends IOException {
   }
 
   /** Returns the options that a failure and its chain of causes offer. */
+  @Internal
   public static Set<Option> optionsOf(Throwable failure) {
     Set<Option> all = EnumSet.noneOf(Option.class);
     for (Throwable cause : Throwables.getCausalChain(failure)) {
@@ -150,6 +163,7 @@ public final class ArrayException extends IOException {
    * Returns the remedy that is attached to a failure. If the failure itself has no remedy, this
    * method returns the first remedy that it finds in the failure's chain of causes.
    */
+  @Internal
   public static Remedy remedyOf(Throwable failure) {
     for (Throwable cause : Throwables.getCausalChain(failure)) {
       if (cause instanceof ArrayException e && e.remedy != Remedy.UNSPECIFIED) {

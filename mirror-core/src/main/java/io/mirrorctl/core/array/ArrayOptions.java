@@ -2,6 +2,7 @@ package io.mirrorctl.core.array;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import io.mirrorctl.core.env.Api;
 import java.time.Duration;
 import java.util.Optional;
 
@@ -26,6 +27,7 @@ import java.util.Optional;
  *     does after an I/O error; zero means no timeout. The array always waits for the last in-sync
  *     member.
  */
+@Api
 public record ArrayOptions(
     boolean readOnly,
     boolean run,

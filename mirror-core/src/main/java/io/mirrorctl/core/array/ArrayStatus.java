@@ -1,6 +1,7 @@
 package io.mirrorctl.core.array;
 
 import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.core.format.BitmapKind;
 import java.util.UUID;
 
@@ -17,6 +18,7 @@ import java.util.UUID;
  * @param neededChunks the number of chunks in which in-sync members might differ
  * @param degraded whether any role has no in-sync member
  */
+@Api
 public record ArrayStatus(
     UUID uuid,
     String setName,

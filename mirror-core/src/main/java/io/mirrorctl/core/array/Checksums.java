@@ -5,6 +5,7 @@ import io.mirrorctl.core.array.internal.integrity.ArrayChecksumManager;
 import io.mirrorctl.core.array.internal.integrity.AutomaticConversion;
 import io.mirrorctl.core.array.internal.integrity.BackgroundChecksumUpdater;
 import io.mirrorctl.core.array.internal.integrity.ChecksumConversion;
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.ChecksumKind;
 import java.io.IOException;
@@ -18,6 +19,7 @@ import java.util.Optional;
  */
 public final class Checksums {
   /** A former setting, which has no effect, because all reads are verified. */
+  @Api
   public enum Verify {
     /** Means the same as {@link #ALL}. */
     CACHED,

@@ -2,6 +2,8 @@ package io.mirrorctl.core.array;
 
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.env.Api;
+import io.mirrorctl.core.env.Internal;
 
 /**
  * Signals that an array has refused a client because a rollback is running or was interrupted. The
@@ -9,6 +11,7 @@ import io.mirrorctl.core.block.IoFailure;
  *
  * <p>The array will have other data afterwards, so discard anything that was read from it earlier.
  */
+@Api
 public final class IncompleteArrayException extends DeviceException {
   private static final long serialVersionUID = 1L;
 
@@ -22,6 +25,7 @@ public final class IncompleteArrayException extends DeviceException {
    *
    * @param action the words that follow "cannot", such as "be resized"
    */
+  @Internal
   public static String describe(String array, String action) {
     return "%s cannot %s, because a rollback has not finished, so its data is incomplete; mirrorctl status shows whether the rollback is running, and how to finish or undo it"
         .formatted(array, action);

@@ -1,6 +1,9 @@
 package io.mirrorctl.core.array;
 
+import io.mirrorctl.core.env.Api;
+
 /** The state of a member disk within its array. */
+@Api
 public sealed interface MemberState {
 
   /**

@@ -38,7 +38,9 @@ import io.mirrorctl.core.array.internal.sync.SyncLayer;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.Internal;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.Superblock;
 import java.io.Closeable;
@@ -59,6 +61,7 @@ import java.util.function.BooleanSupplier;
  * <p>Threading: thread-safe. Failure: errors of individual members are handled internally. An
  * exception means that the request was not executed or, for a write, that the outcome is unknown.
  */
+@Api
 public final class MirrorArray implements Closeable {
   // These layers are package-private because tests inspect their components.
   final MemberLayer member;
@@ -205,6 +208,7 @@ public final class MirrorArray implements Closeable {
    * @param devices the disks, opened with the access that the options require; they are closed if
    *     this method fails
    */
+  @Internal
   public static MirrorArray assemble(
       String name,
       List<? extends BlockDevice> devices,
@@ -246,6 +250,7 @@ public final class MirrorArray implements Closeable {
   }
 
   /** Returns the interface through which the cluster controls this array. */
+  @Internal
   public ArrayControl control() {
     return control;
   }
@@ -283,6 +288,7 @@ public final class MirrorArray implements Closeable {
    * Returns a variant of {@link #device()} that ignores the {@link #incomplete} flag. Never give it
    * to a client. This method is not part of the API.
    */
+  @Internal
   public BlockDevice maintenanceDevice() {
     return newDevice(sectorBytes() > SectorRange.SECTOR_BYTES ? sectorBytes() : 1);
   }
@@ -307,11 +313,13 @@ public final class MirrorArray implements Closeable {
    * aligned if the array is shared, or if its superblocks record a logical block size for md. The
    * returned device does not advertise the sector size, so do not export the device to hosts.
    */
+  @Internal
   public BlockDevice unalignedDevice() {
     return incomplete.guard(newDevice(1));
   }
 
   /** Returns the flag of an unfinished rollback. This method is not part of the API. */
+  @Internal
   public IncompleteFlag incomplete() {
     return incomplete;
   }
@@ -320,6 +328,7 @@ public final class MirrorArray implements Closeable {
    * Returns the redo area, which is the journal at the end of the array. The redo area is reserved
    * for {@link BlockDevice#writeAtomically}.
    */
+  @Internal
   public ArrayRedo redo() {
     return new ArrayRedo(atomic.redo());
   }
@@ -327,11 +336,13 @@ public final class MirrorArray implements Closeable {
   /**
    * Returns the interface for managing checksums and querying the errors that they have detected.
    */
+  @Internal
   public Checksums checksums() {
     return new Checksums(integrity.checksums());
   }
 
   /** Returns the persistent log of damaged sectors found by checks, reads and recoveries. */
+  @Internal
   public DamageLog damage() {
     return integrity.checksums().damage();
   }
@@ -340,6 +351,7 @@ public final class MirrorArray implements Closeable {
    * Returns the interface for accessing the array's note. The note is a small record that a higher
    * layer stores on the member disks.
    */
+  @Internal
   public ArrayNote note() {
     return note;
   }
@@ -348,6 +360,7 @@ public final class MirrorArray implements Closeable {
    * Returns the interface for adding, failing, removing, replacing and re-adding members, and for
    * resizing the array.
    */
+  @Internal
   public Members members() {
     return facade.disks();
   }
@@ -356,6 +369,7 @@ public final class MirrorArray implements Closeable {
    * Returns the background loop that automatically re-adds failed disks when they return. The node
    * starts the loop. This method is not part of the API.
    */
+  @Internal
   public AutomaticReAdd reAdd() {
     return facade.reAdd();
   }
@@ -373,16 +387,19 @@ public final class MirrorArray implements Closeable {
    * without force on disks that looked blank. A result of false proves nothing. This method reads
    * the metadata of the members.
    */
+  @Internal
   public boolean isNeverWritten() {
     return NeverWrittenCheck.passes(membership.members().current());
   }
 
   /** Returns the interface for copying data between members during resyncs and rebuilds. */
+  @Internal
   public SyncWork sync() {
     return facade.sync();
   }
 
   /** Returns the interface for comparing members. */
+  @Internal
   public Scrubbing scrubbing() {
     return facade.scrubbing();
   }
@@ -397,16 +414,19 @@ public final class MirrorArray implements Closeable {
   }
 
   /** Notifies the listeners. An exception from a listener does not affect the caller. */
+  @Internal
   public void happened(ArrayEvent event) {
     events.accept(event);
   }
 
   /** Returns the time since assembly during which at least one client request was in flight. */
+  @Internal
   public long clientBusyNanos() {
     return clientBusyTime.nanos();
   }
 
   /** Returns the number of client requests since assembly. */
+  @Internal
   public long clientRequests() {
     return clients.ioPath().requestCount();
   }
@@ -415,6 +435,7 @@ public final class MirrorArray implements Closeable {
    * Returns the conditions that currently block requests, or would block new requests. The list is
    * empty if nothing blocks requests.
    */
+  @Internal
   public List<ArrayWait> waits() {
     List<ArrayWait> waits = new ArrayList<>();
     membership.gate().currentPause().ifPresent(waits::add);
@@ -433,11 +454,13 @@ public final class MirrorArray implements Closeable {
    * Returns the ranges that other nodes are currently copying, keyed by the slot of the copying
    * node. This node suspends its writes to those ranges.
    */
+  @Internal
   public Map<Integer, List<SectorRange>> windows() {
     return io.suspended().windows();
   }
 
   /** Returns the disks that are connected and in use, and whose servers are not shutting down. */
+  @Internal
   public List<String> availableDisks() {
     return membership.members().current().writable().stream()
         .map(MirrorLeg::member)
@@ -486,6 +509,7 @@ public final class MirrorArray implements Closeable {
   /**
    * Returns the number of bitmap pages written since assembly. Each page is written to all members.
    */
+  @Internal
   public long bitmapWrites() {
     return context.kind() == BitmapKind.NONE ? 0 : metadata.bitmap().pagesWritten();
   }
@@ -494,6 +518,7 @@ public final class MirrorArray implements Closeable {
    * Clears the bitmap bits of chunks that are idle and identical on all members. This method does
    * not wait for the next sweep of the bitmap.
    */
+  @Internal
   public void clearIdleBits() throws IOException {
     metadata.bitmap().flushClean();
   }
@@ -506,11 +531,13 @@ public final class MirrorArray implements Closeable {
    * @throws ArrayException if the array can never have this bitmap, or cannot have it in its
    *     current state
    */
+  @Internal
   public void changeBitmapAtStop(NextBitmap next) throws IOException {
     shutdownWriter.changeBitmap(next);
   }
 
   /** Checks whether the array can have this bitmap, and throws an exception if it cannot. */
+  @Internal
   public void checkBitmap(NextBitmap next) throws IOException {
     shutdownWriter.checkBitmap(next);
   }
@@ -523,6 +550,7 @@ public final class MirrorArray implements Closeable {
    * @param bytes a power of two from 512 to 4096, or 0 to record no size
    * @throws ArrayException if a member's sectors are larger than {@code bytes}
    */
+  @Internal
   public void changeLogicalBlockSizeAtStop(int bytes) throws IOException {
     shutdownWriter.changeLogicalBlockSize(bytes);
   }
@@ -531,6 +559,7 @@ public final class MirrorArray implements Closeable {
    * Checks whether the array can have this logical block size, and throws an exception if it
    * cannot.
    */
+  @Internal
   public void checkLogicalBlockSize(int bytes) throws IOException {
     shutdownWriter.checkLogicalBlockSize(bytes);
   }
@@ -548,6 +577,7 @@ public final class MirrorArray implements Closeable {
    * @param bytes 512, 1024, 2048 or 4096
    * @throws ArrayException if {@link #checkSectorSize} rejects the size
    */
+  @Internal
   public void changeSectorSizeAtStop(int bytes) throws IOException {
     shutdownWriter.changeSectorSize(bytes);
   }
@@ -558,6 +588,7 @@ public final class MirrorArray implements Closeable {
    * @throws ArrayException if the size is invalid. A size below a member's sector size is also
    *     refused if the array is clustered or records md's logical block size
    */
+  @Internal
   public void checkSectorSize(int bytes) throws IOException {
     shutdownWriter.checkSectorSize(bytes);
   }
@@ -590,6 +621,7 @@ public final class MirrorArray implements Closeable {
    * an unshared array, {@link #close} calls this method. For a shared array, call this method
    * before acquiring the cluster lock that serializes changes to the array (the token).
    */
+  @Internal
   public void finishChecksums() {
     new ShutdownChecksumUpdater(
             integrity.checksums().updater(),
@@ -600,11 +632,13 @@ public final class MirrorArray implements Closeable {
   }
 
   /** Returns whether the array was closed with all client writes on stable storage. */
+  @Internal
   public boolean hasKeptAll() {
     return lifecycle.stoppedDurably();
   }
 
   /** Returns whether the storage has lost client writes since the last successful flush. */
+  @Internal
   public boolean hasLost() {
     return io.writes().hasLostWrites();
   }
@@ -613,6 +647,7 @@ public final class MirrorArray implements Closeable {
    * Prepares for {@link #close} by shortening the disk timeout. Call this method before stopping
    * other work, so that a hung disk does not block that work for long.
    */
+  @Internal
   public void aboutToClose() {
     member.watchdog().markClosing();
   }

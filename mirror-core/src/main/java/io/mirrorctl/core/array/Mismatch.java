@@ -2,6 +2,7 @@ package io.mirrorctl.core.array;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Api;
 import java.util.Optional;
 
 /**
@@ -12,6 +13,7 @@ import java.util.Optional;
  * @param groups the members' disks, grouped by identical contents
  * @param wrong the disks that do not match the checksums; empty if there are no checksums
  */
+@Api
 public record Mismatch(
     SectorRange range, ImmutableList<ImmutableList<String>> groups, ImmutableList<String> wrong) {
 

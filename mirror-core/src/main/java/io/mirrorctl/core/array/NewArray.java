@@ -5,7 +5,9 @@ import static com.google.common.base.Preconditions.checkArgument;
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.core.env.HostName;
+import io.mirrorctl.core.env.Internal;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.MemberLayout;
 import io.mirrorctl.core.format.SuperblockArrayName;
@@ -34,6 +36,7 @@ import java.util.stream.Stream;
  *     checksums if they would overwrite the data of a former array on its disks, unless the disks
  *     are erased
  */
+@Api
 public record NewArray(
     String name,
     List<String> disks,
@@ -166,6 +169,7 @@ public record NewArray(
    * @param cluster the cluster whose nodes will share the array; empty for an array of this host
    *     only
    */
+  @Internal
   public ArrayCreation.Request on(List<? extends BlockDevice> open, Optional<String> cluster) {
     var request =
         new ArrayCreation.Request(

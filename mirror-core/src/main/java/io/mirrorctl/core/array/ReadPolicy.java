@@ -1,5 +1,7 @@
 package io.mirrorctl.core.array;
 
+import io.mirrorctl.core.env.Api;
+
 /**
  * The policy that chooses the in-sync member for a read. Write-mostly members are read only if no
  * other member is available.
@@ -16,6 +18,7 @@ package io.mirrorctl.core.array;
  * a rollback can happen if a standalone node or Linux force-assembles an array that a cluster has
  * left dirty. A rollback can also happen if a cluster starts an array that Linux left dirty.
  */
+@Api
 public enum ReadPolicy {
   /**
    * The policy for an array that only one node uses. A node that has the array to itself knows

@@ -23,6 +23,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.checksum.BlockChecksums;
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.core.format.BadBlockLog;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -80,6 +81,7 @@ public final class Scrubbing {
    * The policy that determines whether a mismatch is repaired, and from which copy. Only {@link
    * Accept} changes a damaged block, which is one that matches its checksum on no member.
    */
+  @Api
   public sealed interface Correction {
     /** Compares the members without repairing anything. */
     record Off() implements Correction {}

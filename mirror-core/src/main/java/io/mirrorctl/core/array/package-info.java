@@ -1,11 +1,6 @@
 /**
  * The RAID1 array: its members, their states, the data path and every change of the set of members.
  *
- * <p>API: {@link NewArray}, {@link NewFiles}, {@link MirrorArray}, {@link Members}, {@link DryRun},
- * {@link ArrayOptions}, {@link ReadPolicy}, {@link ArrayStatus}, {@link MemberState}, {@link
- * ArrayEvent}, {@link ArrayException}, {@link IncompleteArrayException}, {@link Checksums.Verify}
- * and {@link Scrubbing.Correction}. The rest may change in any release.
- *
  * <p>This package contains the highest and the lowest layer of the array. The highest layer is the
  * facade: {@code MirrorArray}, which creates and connects all layers, and the classes that it
  * returns. The lowest layer is the contract: values, exceptions, and the interfaces to the cluster

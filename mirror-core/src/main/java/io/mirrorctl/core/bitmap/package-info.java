@@ -2,7 +2,5 @@
  * The write-intent bitmap of one slot, which records the chunks in which the members may differ.
  * The bitmap is kept in memory as counters and on every member as bits. A chunk's bit is durable
  * before the chunk's data is written.
- *
- * <p>Not API: may change in any release.
  */
 package io.mirrorctl.core.bitmap;

@@ -1,5 +1,7 @@
 package io.mirrorctl.core.block;
 
+import io.mirrorctl.core.env.Api;
+import io.mirrorctl.core.env.Internal;
 import java.io.Closeable;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -27,6 +29,7 @@ import java.util.Set;
  * <p>Failure: {@link DeviceException} reports the kind of error. After a failed flush, the caller
  * must not assume that any write since the last successful flush is durable.
  */
+@Api
 public interface BlockDevice extends Closeable {
 
   /** Returns a human-readable name: a path or a URL. */
@@ -39,6 +42,7 @@ public interface BlockDevice extends Closeable {
    * Rereads the size of the storage, which may have grown since it was opened, and returns the new
    * value of {@link #sizeBytes}. Never shrinks the device.
    */
+  @Internal
   default long remeasure() throws IOException {
     return sizeBytes();
   }
@@ -77,6 +81,7 @@ public interface BlockDevice extends Closeable {
    *     block, or if the request is invalid. In that case nothing has been done, and the caller can
    *     use {@link #read} or {@link #write} to perform the request or obtain the error
    */
+  @Internal
   default boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
     return false;
   }
@@ -132,11 +137,13 @@ public interface BlockDevice extends Closeable {
    * writes only to the caller of that flush. {@link LostWriteReporter} reports them to every user
    * of the device.
    */
+  @Internal
   default long losses() {
     return 0;
   }
 
   /** Returns the ranges in which this node's I/O must wait for other nodes. */
+  @Internal
   default SharedRanges ranges() {
     return SharedRanges.NONE;
   }
@@ -146,6 +153,7 @@ public interface BlockDevice extends Closeable {
    *
    * @param flush a transfer created by {@link Transfer#flush}
    */
+  @Internal
   default boolean startFlush(Batch batch, Transfer flush) {
     return false;
   }
@@ -174,6 +182,7 @@ public interface BlockDevice extends Closeable {
    * removed or is disconnected. Does not access the device, so it neither blocks nor wakes a
    * sleeping disk.
    */
+  @Internal
   default Optional<String> trouble() {
     return Optional.empty();
   }
@@ -182,6 +191,7 @@ public interface BlockDevice extends Closeable {
    * Returns whether the device has been removed from this host. Does not access the device. By
    * default, a device reports this condition with {@link DeviceException#UNPLUGGED}.
    */
+  @Internal
   default boolean isUnplugged() {
     return trouble().filter(trouble -> trouble.endsWith(DeviceException.UNPLUGGED)).isPresent();
   }
@@ -195,6 +205,7 @@ public interface BlockDevice extends Closeable {
    *     is known
    * @throws IOException if the check itself fails
    */
+  @Internal
   default Optional<String> checkPath() throws IOException {
     return Optional.empty();
   }

@@ -2,6 +2,8 @@ package io.mirrorctl.core.block;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import io.mirrorctl.core.env.Api;
+
 /**
  * The request sizes that a device accepts, in bytes. The three sizes are named as in the NBD
  * protocol.
@@ -10,6 +12,7 @@ import static com.google.common.base.Preconditions.checkArgument;
  * @param preferred the size whose multiples perform best; a power of two
  * @param maximum the maximum length of a read or write request
  */
+@Api
 public record BlockSizes(int minimum, int preferred, int maximum) {
 
   public BlockSizes {

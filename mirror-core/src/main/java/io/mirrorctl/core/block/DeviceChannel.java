@@ -2,6 +2,7 @@ package io.mirrorctl.core.block;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.core.env.Await;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -20,6 +21,7 @@ import java.nio.channels.SeekableByteChannel;
  * on an interrupted thread, and leaves the device open. The channel is thread-safe, and an
  * interrupt does not close it.
  */
+@Api
 public final class DeviceChannel implements SeekableByteChannel {
   private final BlockDevice device;
   private long position;

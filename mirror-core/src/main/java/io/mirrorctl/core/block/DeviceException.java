@@ -2,9 +2,12 @@ package io.mirrorctl.core.block;
 
 import com.google.common.base.Throwables;
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
+import io.mirrorctl.core.env.Api;
+import io.mirrorctl.core.env.Internal;
 import java.io.IOException;
 
 /** An I/O error that is classified by an {@link IoFailure} kind. */
+@Api
 public class DeviceException extends IOException {
   private static final long serialVersionUID = 1L;
 
@@ -12,7 +15,7 @@ public class DeviceException extends IOException {
    * The suffix of the description from {@link BlockDevice#trouble} for a block device that has been
    * unplugged. Implementations that do not override {@link BlockDevice#isUnplugged} rely on it.
    */
-  public static final String UNPLUGGED = " was removed from this host";
+  @Internal public static final String UNPLUGGED = " was removed from this host";
 
   private final IoFailure failure;
 
@@ -49,6 +52,7 @@ public class DeviceException extends IOException {
    *
    * @return this exception
    */
+  @Internal
   @CanIgnoreReturnValue
   public final DeviceException selfExplanatory() {
     selfExplanatory = true;
@@ -56,6 +60,7 @@ public class DeviceException extends IOException {
   }
 
   /** Returns whether this error or one of its causes is {@link #selfExplanatory}. */
+  @Internal
   public final boolean isSelfExplanatory() {
     return Throwables.getCausalChain(this).stream()
         .anyMatch(cause -> cause instanceof DeviceException d && d.selfExplanatory);

@@ -1,6 +1,9 @@
 package io.mirrorctl.core.block;
 
+import io.mirrorctl.core.env.Api;
+
 /** A capability of a {@link BlockDevice} beyond reading, writing and flushing. */
+@Api
 public enum DeviceFeature {
   /** Writes of every kind are refused with {@link IoFailure#READ_ONLY}. */
   READ_ONLY,

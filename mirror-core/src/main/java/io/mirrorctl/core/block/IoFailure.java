@@ -1,6 +1,9 @@
 package io.mirrorctl.core.block;
 
+import io.mirrorctl.core.env.Api;
+
 /** The kinds of device error, classified by what the device's user can do about them. */
+@Api
 public enum IoFailure {
   /** The medium cannot read or write these sectors (EIO, EILSEQ, ENODATA). */
   MEDIUM,

@@ -2,12 +2,15 @@ package io.mirrorctl.core.block;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import io.mirrorctl.core.env.Api;
+
 /**
  * A half-open range of 512-byte sectors.
  *
  * @param start the first sector
  * @param end the first sector past the range; equal to start if the range is empty
  */
+@Api
 public record SectorRange(long start, long end) {
 
   /**

@@ -1,8 +1,10 @@
 package io.mirrorctl.core.block;
 
+import io.mirrorctl.core.env.Api;
 import java.util.Set;
 
 /** An option that controls how a {@link BlockDevice} is modified. */
+@Api
 public enum WriteOption {
   /** The change is on stable storage when the call returns (NBD and SCSI call it FUA). */
   DURABLE,

@@ -2,10 +2,6 @@
  * The block devices that the engine reads and writes, and the types that identify their ranges and
  * slots.
  *
- * <p>API: {@link BlockDevice}, {@link BlockSizes}, {@link WriteOption}, {@link DeviceFeature},
- * {@link DeviceChannel}, {@link FileDevice}, {@link DeviceAccess}, {@link DeviceException}, {@link
- * IoFailure} and {@link SectorRange}. The rest may change in any release.
- *
  * <p>The classes are grouped by purpose:
  *
  * <ul>

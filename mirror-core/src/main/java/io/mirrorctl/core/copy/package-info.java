@@ -1,8 +1,4 @@
-/**
- * Verified reading of snapshots, and the filling of new volumes; see docs/protocols/copies.md.
- *
- * <p>Not API: may change in any release.
- */
+/** Verified reading of snapshots, and the filling of new volumes; see docs/protocols/copies.md. */
 @NullMarked
 package io.mirrorctl.core.copy;
 

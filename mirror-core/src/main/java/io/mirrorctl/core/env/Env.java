@@ -32,13 +32,14 @@ import java.util.random.RandomGenerator.SplittableGenerator;
  * @param timer runs delayed tasks, which must not block
  * @param loops starts single-threaded event loops
  */
+@Api
 public record Env(
-    Ticker ticker,
-    InstantSource wallClock,
-    RandomGenerator random,
-    Executor io,
-    ScheduledExecutorService timer,
-    Loop.Starter loops) {
+    @Internal Ticker ticker,
+    @Internal InstantSource wallClock,
+    @Internal RandomGenerator random,
+    @Internal Executor io,
+    @Internal ScheduledExecutorService timer,
+    @Internal Loop.Starter loops) {
 
   private static final System.Logger LOG = System.getLogger(Env.class.getName());
 
@@ -62,6 +63,7 @@ public record Env(
               .factory());
 
   /** Creates an environment in which each loop runs on its own thread. */
+  @Internal
   public Env(
       Ticker ticker,
       InstantSource wallClock,
@@ -77,6 +79,7 @@ public record Env(
   }
 
   /** Returns a random generator that produces the same sequence for the same seed. */
+  @Internal
   public static SplittableGenerator seeded(long seed) {
     return new SplittableRandom(seed);
   }
@@ -85,6 +88,7 @@ public record Env(
    * Returns an executor that behaves like {@link #io}, except that it runs a task on the calling
    * thread if no other thread is available.
    */
+  @Internal
   public Executor ioOrHere() {
     return task -> runOrHere(io, task);
   }
@@ -93,6 +97,7 @@ public record Env(
    * Submits a task to an executor, or runs it on the calling thread if the executor has no thread
    * available.
    */
+  @Internal
   public static void runOrHere(Executor executor, Runnable task) {
     try {
       executor.execute(task);
@@ -102,6 +107,7 @@ public record Env(
   }
 
   /** Runs a task on {@link #io} as soon as a thread is available. The caller never blocks. */
+  @Internal
   public void ioWhenPossible(Runnable task) {
     try {
       io.execute(task);
@@ -116,6 +122,7 @@ public record Env(
    *
    * @param purpose a human-readable description of the task, such as "clear bits"
    */
+  @Internal
   public ScheduledFuture<?> repeat(String purpose, Duration interval, Runnable task) {
     Runnable start =
         () -> {
@@ -137,21 +144,25 @@ public record Env(
   /**
    * Runs a task on {@link #timer} after the given delay, unless the returned future is cancelled.
    */
+  @Internal
   public Future<?> after(Duration delay, Runnable task) {
     return timer.schedule(task, delay.toNanos(), TimeUnit.NANOSECONDS);
   }
 
   /** Returns a UUID of 128 random bits. */
+  @Internal
   public UUID randomUuid() {
     return new UUID(random.nextLong(), random.nextLong());
   }
 
   /** Returns the monotonic time in milliseconds. */
+  @Internal
   public long millis() {
     return TimeUnit.NANOSECONDS.toMillis(ticker.read());
   }
 
   /** Sleeps for the given time, unless the thread is interrupted. */
+  @Internal
   public void sleep(Duration time) throws InterruptedException {
     var elapsed = new CountDownLatch(1);
     Future<?> wakeUp = after(time, elapsed::countDown);
@@ -170,6 +181,7 @@ public record Env(
    *     only briefly
    */
   @SuppressWarnings("WaitNotInLoop") // The caller provides the loop.
+  @Internal
   public void await(ReentrantLock lock, Condition changed, long nanos) throws InterruptedException {
     Future<?> wakeUp = timer.schedule(() -> signal(lock, changed), nanos, TimeUnit.NANOSECONDS);
     try {

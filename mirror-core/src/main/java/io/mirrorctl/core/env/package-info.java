@@ -2,7 +2,5 @@
  * The environment of the engine, which is its only source of time, threads and randomness. The
  * package also contains the few utilities that all layers need: {@link Await}, {@link
  * BackgroundTasks}, {@link Backoff}, {@link Invariant}, {@link TextRecordReader}.
- *
- * <p>API: {@link Env}. The rest may change in any release.
  */
 package io.mirrorctl.core.env;

@@ -6,7 +6,5 @@
  * what was found. Every length and offset read from a disk is validated before it is used.
  *
  * <p>The {@code content} package recognizes the formats of other programs.
- *
- * <p>API: {@link BitmapKind} and {@link MdUuid}. The rest may change in any release.
  */
 package io.mirrorctl.core.format;

@@ -1,8 +1,6 @@
 /**
  * Pools, which are directories that hold the member files of volumes and the images of their
  * snapshots; see docs/protocols/volumes.md.
- *
- * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.core.pool;

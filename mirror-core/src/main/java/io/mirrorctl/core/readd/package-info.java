@@ -2,8 +2,6 @@
  * The state that the automatic re-add of disks uses. The re-add loop is {@code AutomaticReAdd} in
  * the array package.
  *
- * <p>Not API: may change in any release.
- *
  * <p>A {@link DiskFailureRecordStore} holds the {@link DiskFailureRecord} of an array, with one
  * {@link DiskFailureHistory} for each disk. A {@link FailedDiskMonitor} probes a failed disk
  * through the host's {@link DiskLocator}, and {@link ReAddStatus} reports the outcome.

@@ -2,6 +2,7 @@ package io.mirrorctl.core.resync;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.Mismatch;
+import io.mirrorctl.core.env.Api;
 
 /**
  * The findings of a check or repair.
@@ -21,6 +22,7 @@ import io.mirrorctl.core.array.Mismatch;
  * @param acceptedSectors the number of sectors that a salvage has listed as uncertain
  * @param damagedSectors the number of sectors that are listed as damaged at the end
  */
+@Api
 public record ScrubReport(
     String action,
     boolean complete,

@@ -1,5 +1,7 @@
 package io.mirrorctl.core.resync;
 
+import io.mirrorctl.core.env.Api;
+
 /**
  * The progress of a background action on an array.
  *
@@ -9,6 +11,7 @@ package io.mirrorctl.core.resync;
  * @param paused whether the operator has paused the action
  * @param mismatchSectors the number of mismatched sectors that a check or repair has found so far
  */
+@Api
 public record SyncProgress(
     String action,
     long doneSectors,

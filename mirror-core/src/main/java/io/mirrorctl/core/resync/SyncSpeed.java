@@ -2,6 +2,8 @@ package io.mirrorctl.core.resync;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import io.mirrorctl.core.env.Api;
+
 /**
  * The speed limits for copying and scrubbing, which correspond to md's sync_speed_min and
  * sync_speed_max. Between them, an action uses the bandwidth that clients leave.
@@ -10,6 +12,7 @@ import static com.google.common.base.Preconditions.checkArgument;
  * @param maxBytesPerSecond the speed that is never exceeded, regardless of the minimum; 0 for no
  *     limit
  */
+@Api
 public record SyncSpeed(long minBytesPerSecond, long maxBytesPerSecond) {
 
   /** The default limits: at least 10 MiB/s, and no maximum. */

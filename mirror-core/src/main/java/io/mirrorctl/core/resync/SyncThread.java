@@ -8,8 +8,10 @@ import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.Scrubbing;
 import io.mirrorctl.core.array.internal.sync.SyncCopyPass;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.Internal;
 import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -31,6 +33,7 @@ import java.util.function.Supplier;
  *
  * <p>Threading: the work runs on a dedicated thread. Any thread may call any method.
  */
+@Api
 public final class SyncThread implements AutoCloseable {
   private static final System.Logger LOG = System.getLogger(SyncThread.class.getName());
 
@@ -89,6 +92,7 @@ public final class SyncThread implements AutoCloseable {
 
   private record ScrubRequest(ScrubAction action, CompletableFuture<ScrubReport> result) {}
 
+  @Internal
   public SyncThread(MirrorArray array, ClusterPort cluster, Env env) {
     this.array = array;
     this.cluster = cluster;
@@ -98,6 +102,7 @@ public final class SyncThread implements AutoCloseable {
   }
 
   /** Starts the thread. Does nothing for an array that was assembled read-only. */
+  @Internal
   public void start() {
     if (array.isReadOnly()) {
       terminated.countDown();
@@ -129,6 +134,7 @@ public final class SyncThread implements AutoCloseable {
    * Works like {@link #isIdle}, but does not count the computation or conversion of checksums as
    * work.
    */
+  @Internal
   public boolean isSettled() {
     return locked(() ->
         (currentAction == null || currentAction == checksumAction || isConverting())
@@ -162,12 +168,14 @@ public final class SyncThread implements AutoCloseable {
    *
    * @param load the fraction of the time for which the busiest of them waits for requests
    */
+  @Internal
   public void otherClientLoad(double load) {
     checkArgument(load >= 0 && load <= 1, "a load must be between 0 and 1, but is %s", load);
     otherClientLoad = load;
   }
 
   /** Returns the last value passed to {@link #otherClientLoad(double)}, or 0. */
+  @Internal
   public double otherClientLoad() {
     return otherClientLoad;
   }
@@ -176,6 +184,7 @@ public final class SyncThread implements AutoCloseable {
    * Makes actions drop to the minimum speed after any request of this array's local clients,
    * instead of using the bandwidth that clients leave.
    */
+  @Internal
   public void yieldToEveryRequest() {
     yieldsToEveryRequest = true;
   }
@@ -264,6 +273,7 @@ public final class SyncThread implements AutoCloseable {
   }
 
   /** Stops the current action at a safe point, saves its progress, and stops the thread. */
+  @Internal
   @Override
   public void close() {
     updateAndSignal(() -> {

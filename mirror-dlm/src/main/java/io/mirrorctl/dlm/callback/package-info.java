@@ -1,8 +1,4 @@
-/**
- * The boundary between the lock manager's loop and an application's callbacks and futures.
- *
- * <p>Not API: may change in any release.
- */
+/** The boundary between the lock manager's loop and an application's callbacks and futures. */
 @NullMarked
 package io.mirrorctl.dlm.callback;
 

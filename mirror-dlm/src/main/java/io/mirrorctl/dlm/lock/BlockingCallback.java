@@ -1,5 +1,7 @@
 package io.mirrorctl.dlm.lock;
 
+import io.mirrorctl.core.env.Api;
+
 /**
  * A callback that notifies a lock's holder when the lock blocks another owner's request. The holder
  * is also notified of requests that were already queued when the lock was granted. The callback is
@@ -7,6 +9,7 @@ package io.mirrorctl.dlm.lock;
  * requests, or refer to a request that has been withdrawn. The callback is allowed to make lock
  * requests.
  */
+@Api
 @FunctionalInterface
 public interface BlockingCallback {
   /** Called when another owner is waiting for the given mode. */

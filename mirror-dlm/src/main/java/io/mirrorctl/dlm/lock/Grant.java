@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.lock;
 
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.Map;
 
@@ -15,6 +16,7 @@ import java.util.Map;
  *     cache can have a lower token than another node's earlier grant in {@link LockMode#NL}.
  * @param notes the notes that the other owners attached to their requests, by slot
  */
+@Api
 public record Grant(
     LockMode mode, ValueBlock value, long generation, long version, Map<Integer, Bytes> notes) {
   public Grant {

@@ -1,6 +1,9 @@
 package io.mirrorctl.dlm.lock;
 
+import io.mirrorctl.core.env.Api;
+
 /** The result of {@link Lockspace#leave} or {@link Lockspace#takenOver}. */
+@Api
 public sealed interface LeaveOutcome {
 
   /**

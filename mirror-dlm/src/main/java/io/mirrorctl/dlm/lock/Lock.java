@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.lock;
 
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
@@ -14,6 +15,7 @@ import java.util.function.Consumer;
  * IllegalStateException}. All methods are thread-safe, and a future might already be complete when
  * it is returned. {@code LockManager} describes the threads on which callbacks run.
  */
+@Api
 public interface Lock {
   /** Returns the name of the resource. */
   String resource();

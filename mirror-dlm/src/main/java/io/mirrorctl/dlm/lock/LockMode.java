@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.lock;
 
+import io.mirrorctl.core.env.Api;
 import java.util.stream.Stream;
 
 /**
@@ -8,6 +9,7 @@ import java.util.stream.Stream;
  * <p>Source: the DLM's {@code __dlm_compat_matrix}. The tests of this module contain a copy of that
  * matrix.
  */
+@Api
 public enum LockMode {
   /**
    * The null mode, which conflicts with no other mode. A lock in this mode keeps the resource and

@@ -1,6 +1,9 @@
 package io.mirrorctl.dlm.lock;
 
+import io.mirrorctl.core.env.Api;
+
 /** The result of a request. Every request has exactly one outcome. */
+@Api
 public sealed interface LockOutcome {
 
   /** The mode is held. */

@@ -1,6 +1,7 @@
 package io.mirrorctl.dlm.lock;
 
 import com.google.common.base.Preconditions;
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.Optional;
 
@@ -16,6 +17,7 @@ import java.util.Optional;
  * @param behind whether a conversion waits for earlier conversions even if it is compatible with
  *     all holders. Waiting prevents readers from starving a writer
  */
+@Api
 public record LockRequest(
     LockMode mode, Optional<Bytes> value, Bytes note, boolean noQueue, boolean behind) {
   /**

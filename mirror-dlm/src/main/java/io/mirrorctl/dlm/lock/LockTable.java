@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.lock;
 
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.dlm.store.Bytes;
 import java.time.Instant;
 import java.util.List;
@@ -10,6 +11,7 @@ import java.util.Set;
  * A snapshot of the locks in a lockspace, read one resource at a time, for the commands {@code
  * locks} and {@code why}.
  */
+@Api
 public record LockTable(LockspaceView view, List<Resource> resources) {
   public LockTable {
     resources = List.copyOf(resources);

@@ -1,6 +1,8 @@
 package io.mirrorctl.dlm.lock;
 
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.Internal;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.store.Store;
 import java.util.List;
@@ -20,11 +22,13 @@ import java.util.concurrent.CompletableFuture;
  * If the session is lost or the node is ejected, all pending requests end with {@link
  * LockOutcome.Halted}.
  */
+@Api
 public interface Lockspace {
   /**
    * The services that a lockspace needs. They all belong to the same session and the same
    * incarnation of the node.
    */
+  @Internal
   record Node(Store store, Loop loop, Env env, Standing standing) {}
 
   /** The way in which a member leaves. */
@@ -45,6 +49,7 @@ public interface Lockspace {
    *
    * @param name up to 64 letters, digits and {@code . _ : -}
    */
+  @Internal
   static CompletableFuture<JoinOutcome> join(
       Node node, String name, LockspaceSettings settings, LockspaceListener listener) {
     return new DefaultLockspace(node, name, settings, listener).join(settings);
@@ -67,6 +72,7 @@ public interface Lockspace {
    * Returns a future that completes when {@link #view} includes all changes made before this call.
    * The future also completes when this node is no longer a member.
    */
+  @Internal
   default CompletableFuture<Void> catchUp() {
     return CompletableFuture.failedFuture(new UnsupportedOperationException());
   }
@@ -111,6 +117,7 @@ public interface Lockspace {
    *     {@link SlotState.NeedsTakeover}
    * @param zeroed up to 32 resources whose value blocks become zero and valid
    */
+  @Internal
   CompletableFuture<LeaveOutcome> takenOver(int slot, long generation, Set<String> zeroed);
 
   /**
@@ -120,6 +127,7 @@ public interface Lockspace {
    * @param text the parameter's value; empty to remove the parameter
    * @return whether the parameter now has the given value
    */
+  @Internal
   default CompletableFuture<Boolean> agree(String parameter, Optional<String> text) {
     return CompletableFuture.failedFuture(new UnsupportedOperationException());
   }
@@ -132,6 +140,7 @@ public interface Lockspace {
    *
    * @return whether the change was made; false if this node is no longer a member
    */
+  @Internal
   default CompletableFuture<Boolean> redefine(String parameter, Optional<String> text) {
     return CompletableFuture.failedFuture(new UnsupportedOperationException());
   }
@@ -141,6 +150,7 @@ public interface Lockspace {
    * and its value block is zero. Deleting a record does not affect later locks on the same
    * resource.
    */
+  @Internal
   default void removeUnused() {}
 
   /**
@@ -151,6 +161,7 @@ public interface Lockspace {
    *
    * <p>A lock is cached only if its value block is all zeroes and no owner has attached data to it.
    */
+  @Internal
   default void keepLocks() {}
 
   /**
@@ -158,6 +169,7 @@ public interface Lockspace {
    * cluster's view ({@link Standing#view}) changes, and when this node's incarnation ends ({@link
    * Standing#end}).
    */
+  @Internal
   void nodesGone();
 
   /**

@@ -1,5 +1,7 @@
 package io.mirrorctl.dlm.lock;
 
+import io.mirrorctl.core.env.Api;
+
 /**
  * A listener that is notified when members join or leave a lockspace. All members receive the same
  * events in the same order. A member receives only the events that follow its own join. Between
@@ -8,6 +10,7 @@ package io.mirrorctl.dlm.lock;
  *
  * <p>Events arrive in the same order as the {@code dlm_lockspace_ops} callbacks of the Linux DLM.
  */
+@Api
 public interface LockspaceListener {
   /**
    * Returns whether the slots of dead members stay reserved until {@link Lockspace#takenOver} is

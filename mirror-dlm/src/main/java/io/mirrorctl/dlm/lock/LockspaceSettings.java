@@ -2,6 +2,7 @@ package io.mirrorctl.dlm.lock;
 
 import com.google.common.base.Preconditions;
 import com.google.common.collect.ImmutableSortedMap;
+import io.mirrorctl.core.env.Api;
 import java.nio.charset.StandardCharsets;
 import java.util.Map;
 
@@ -12,6 +13,7 @@ import java.util.Map;
  * @param parameters up to {@link #MAX_PARAMETERS} further settings; each name and value has at most
  *     {@link #MAX_TEXT_BYTES} bytes in UTF-8
  */
+@Api
 public record LockspaceSettings(int slots, Map<String, String> parameters) {
   /** The maximum number of slots. The bitmap of a clustered array has the same limit. */
   public static final int MAX_SLOTS = 256;

@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.lock;
 
+import io.mirrorctl.core.env.Api;
 import java.util.List;
 import java.util.SortedMap;
 import java.util.TreeMap;
@@ -10,6 +11,7 @@ import java.util.TreeMap;
  * @param generation a counter that increases by one with every change of the slots
  * @param slots the state of every slot that the lockspace can have, by number
  */
+@Api
 public record LockspaceView(long generation, List<SlotState> slots) {
   public LockspaceView {
     slots = List.copyOf(slots);

@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.lock;
 
+import io.mirrorctl.core.env.Api;
 import java.util.List;
 
 /**
@@ -10,6 +11,7 @@ import java.util.List;
  * @param last the outcome of the last step that was attempted, which is a grant only if all steps
  *     were granted
  */
+@Api
 public record RunOutcome(List<Grant> grants, LockOutcome last) {
   public RunOutcome {
     grants = List.copyOf(grants);

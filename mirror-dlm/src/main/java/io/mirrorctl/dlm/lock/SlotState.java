@@ -1,9 +1,12 @@
 package io.mirrorctl.dlm.lock;
 
+import io.mirrorctl.core.env.Api;
+
 /**
  * The state of a lockspace slot. The state is kept in the store, so it survives even if all nodes
  * exit.
  */
+@Api
 public sealed interface SlotState {
 
   /** An unoccupied slot. The lowest free slot goes to the next node that joins. */

@@ -1,6 +1,7 @@
 package io.mirrorctl.dlm.lock;
 
 import com.google.common.base.Preconditions;
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.dlm.store.Bytes;
 
 /**
@@ -13,6 +14,7 @@ import io.mirrorctl.dlm.store.Bytes;
  * @param content exactly {@link #BYTES} bytes
  * @param valid false if an owner has died in mode PW or EX since the last write
  */
+@Api
 public record ValueBlock(Bytes content, boolean valid) {
   /** The size of every value block, in bytes. */
   public static final int BYTES = 64;

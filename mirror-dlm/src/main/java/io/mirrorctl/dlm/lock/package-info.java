@@ -15,10 +15,5 @@
  *   <li>{@code DeadMemberLockPurger} removes the locks of dead nodes, and {@code LockRecordCleaner}
  *       removes unused records.
  * </ul>
- *
- * <p>API: {@link Lockspace}, {@link Lock}, {@link LockMode}, {@link LockRequest}, {@link
- * LockOutcome}, {@link Grant}, {@link ValueBlock}, {@link BlockingCallback}, {@link
- * LockspaceListener}, {@link LockspaceSettings} and {@link LockspaceView}. The rest may change in
- * any release.
  */
 package io.mirrorctl.dlm.lock;

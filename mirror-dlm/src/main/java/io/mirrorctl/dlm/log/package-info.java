@@ -1,8 +1,4 @@
-/**
- * Sends the log of the lock manager to SLF4J.
- *
- * <p>Not API: may change in any release.
- */
+/** Sends the log of the lock manager to SLF4J. */
 @NullMarked
 package io.mirrorctl.dlm.log;
 

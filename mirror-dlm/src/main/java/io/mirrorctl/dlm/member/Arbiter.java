@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.member;
 
+import io.mirrorctl.core.env.Api;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
@@ -9,6 +10,7 @@ import java.util.concurrent.CompletionStage;
  * half of the previous cluster members survive, or when two survivors report each other as
  * unreachable.
  */
+@Api
 @FunctionalInterface
 public interface Arbiter {
 

@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.member;
 
+import io.mirrorctl.core.env.Api;
 import java.util.List;
 import java.util.Optional;
 
@@ -12,6 +13,7 @@ import java.util.Optional;
  * @param winner the node that won the arbitration in the last regroup; empty if there was no
  *     arbitration or no winner has been chosen yet
  */
+@Api
 public record ClusterInfo(
     long epoch,
     Stage stage,

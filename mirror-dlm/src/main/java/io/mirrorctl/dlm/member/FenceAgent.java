@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.member;
 
+import io.mirrorctl.core.env.Api;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 
@@ -7,6 +8,7 @@ import java.util.concurrent.CompletionStage;
  * An agent that stops a presumably dead node from writing, for example by powering the node off.
  * The agent does not rely on the node's lease.
  */
+@Api
 @FunctionalInterface
 public interface FenceAgent {
 

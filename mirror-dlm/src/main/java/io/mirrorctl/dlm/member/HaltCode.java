@@ -1,9 +1,12 @@
 package io.mirrorctl.dlm.member;
 
+import io.mirrorctl.core.env.Api;
+
 /**
  * The reason why a node lost its cluster membership without asking to leave. The node can join
  * again as a new incarnation with a new session.
  */
+@Api
 public enum HaltCode implements ProcessExitReason {
   SESSION_LOST(3, "the session with ZooKeeper has ended"),
   EJECTED(1, "another member ejected this node"),

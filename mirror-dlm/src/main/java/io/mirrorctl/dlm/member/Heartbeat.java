@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.member;
 
+import io.mirrorctl.core.env.Api;
 import java.time.Duration;
 
 /**
@@ -13,6 +14,7 @@ import java.time.Duration;
  * @param receiveMultiple the number of missed renewals after which the session ends, {@value
  *     #MIN_RECEIVE_MULTIPLE} to {@value #MAX_MULTIPLE}
  */
+@Api
 public record Heartbeat(int clockPeriodMillis, int sendMultiple, int receiveMultiple) {
   static final int MIN_CLOCK_PERIOD = 50;
   static final int MAX_CLOCK_PERIOD = 10_000;

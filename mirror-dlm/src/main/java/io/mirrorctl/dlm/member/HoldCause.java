@@ -1,6 +1,9 @@
 package io.mirrorctl.dlm.member;
 
+import io.mirrorctl.core.env.Api;
+
 /** A reason why I/O is paused. */
+@Api
 public enum HoldCause {
   /** The node has not been admitted to the cluster yet. */
   JOINING,

@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.member;
 
+import io.mirrorctl.core.env.Api;
 import java.util.function.IntFunction;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
@@ -10,6 +11,7 @@ import java.util.regex.Pattern;
  * @param node the configured, permanent node number
  * @param number a number that increases with every join of any node and is never reused
  */
+@Api
 public record Incarnation(int node, long number) implements Comparable<Incarnation> {
   private static final Pattern IN_TEXT = Pattern.compile("node (\\d+) \\(incarnation \\d+\\)");
 

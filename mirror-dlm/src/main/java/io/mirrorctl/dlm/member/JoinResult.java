@@ -1,8 +1,10 @@
 package io.mirrorctl.dlm.member;
 
+import io.mirrorctl.core.env.Api;
 import java.time.Duration;
 
 /** The result of an attempt to join a cluster. */
+@Api
 public sealed interface JoinResult {
 
   /** Returns the result code, which determines the exit status of a program. */

@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.member;
 
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.core.env.Timeouts;
 import java.time.Duration;
 import java.util.Collections;
@@ -31,6 +32,7 @@ import java.util.regex.Pattern;
  * @param fenceRetry how long to wait before calling a fence agent again after it responded "not
  *     yet"
  */
+@Api
 public record MemberSettings(
     int node,
     int maxNodes,

@@ -1,5 +1,7 @@
 package io.mirrorctl.dlm.member;
 
+import io.mirrorctl.core.env.Api;
+import io.mirrorctl.core.env.Internal;
 import io.mirrorctl.dlm.lock.Standing;
 import io.mirrorctl.dlm.store.Store;
 import java.time.Duration;
@@ -22,6 +24,7 @@ import java.util.concurrent.CompletableFuture;
  * new operations return {@link ServiceResult.Transient}. Operations that are already in progress
  * wait until the servers respond or the incarnation ends, whichever happens first.
  */
+@Api
 public interface Membership extends AutoCloseable {
 
   /** Specifies whether an operation may wait for a membership change (regroup) to finish. */
@@ -50,6 +53,7 @@ public interface Membership extends AutoCloseable {
   }
 
   /** Creates a membership that has not joined the cluster yet. */
+  @Internal
   static Membership of(MemberSettings settings, MemberPorts ports) {
     return new ThreadSafeMembership(new MembershipStateMachine(settings, ports));
   }
@@ -136,6 +140,7 @@ public interface Membership extends AutoCloseable {
    *
    * @return a future that completes when all nodes apply the setting
    */
+  @Internal
   CompletableFuture<ServiceResult> requireFencing(boolean required);
 
   /**
@@ -160,6 +165,7 @@ public interface Membership extends AutoCloseable {
   /**
    * Returns diagnostic information about what the membership is doing and what it is waiting for.
    */
+  @Internal
   CompletableFuture<Diagnostics> diagnostics();
 
   /**
@@ -188,18 +194,21 @@ public interface Membership extends AutoCloseable {
    * Returns this node's lease, which controls whether the node is allowed to perform I/O. The lease
    * is invalid before the join and after the incarnation has ended.
    */
+  @Internal
   Lease lease();
 
   /**
    * Returns this node's membership status, for use by its lockspaces. The status is available only
    * after the node has entered the cluster view.
    */
+  @Internal
   Standing standing();
 
   /**
    * Returns the store session, for use by this node's lockspaces. Available only after the node has
    * entered the view.
    */
+  @Internal
   Store store();
 
   /**

@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.member;
 
+import io.mirrorctl.core.env.Api;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
@@ -16,6 +17,7 @@ import java.util.concurrent.CompletionStage;
  * since the callback began ({@link #regroupRestarted}). A node is ejected if it takes too long to
  * complete a stage of a regroup.
  */
+@Api
 public interface MembershipListener {
 
   /** Called when a node has joined the cluster. */

@@ -1,6 +1,9 @@
 package io.mirrorctl.dlm.member;
 
+import io.mirrorctl.core.env.Api;
+
 /** The general outcome of a membership operation, with the corresponding exit status. */
+@Api
 public enum MembershipResultCode implements ProcessExitReason {
   JOINED(0, "the node is a member of the cluster"),
   DONE(0, "done"),

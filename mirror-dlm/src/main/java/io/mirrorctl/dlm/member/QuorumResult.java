@@ -1,8 +1,10 @@
 package io.mirrorctl.dlm.member;
 
+import io.mirrorctl.core.env.Api;
 import java.util.Optional;
 
 /** The result of a request to query the arbitration winner or to change the quorum owner. */
+@Api
 public sealed interface QuorumResult {
 
   /** Returns the result code, which determines the exit status of a program. */

@@ -1,6 +1,9 @@
 package io.mirrorctl.dlm.member;
 
+import io.mirrorctl.core.env.Api;
+
 /** The result of a membership operation other than a join. */
+@Api
 public sealed interface ServiceResult {
 
   /** Returns the result code, which determines the exit status of a program. */

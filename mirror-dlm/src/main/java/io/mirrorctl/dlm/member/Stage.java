@@ -1,9 +1,12 @@
 package io.mirrorctl.dlm.member;
 
+import io.mirrorctl.core.env.Api;
+
 /**
  * The stages of a regroup. A regroup is the protocol by which the members agree on a membership
  * change. A stage is complete when every participating member of the new view has finished it.
  */
+@Api
 public enum Stage {
   /**
    * The agreement on a new view (the regroup) is postponed because a member is unreachable. The

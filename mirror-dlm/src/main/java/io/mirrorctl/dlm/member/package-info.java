@@ -14,9 +14,5 @@
  *   <li>{@code MembershipOperations} and {@code QuorumOperations} handle requests such as ejecting
  *       a node.
  * </ul>
- *
- * <p>API: {@link Membership}, {@link MembershipListener}, {@link MemberSettings}, {@link
- * Heartbeat}, {@link Lease}, {@link Diagnostics}, {@link Incarnation}, {@link FenceAgent} and
- * {@link Arbiter}. The rest may change in any release.
  */
 package io.mirrorctl.dlm.member;

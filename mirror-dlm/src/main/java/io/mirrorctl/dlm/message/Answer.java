@@ -2,6 +2,8 @@ package io.mirrorctl.dlm.message;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import io.mirrorctl.core.env.Api;
+import io.mirrorctl.core.env.Internal;
 import io.mirrorctl.dlm.store.Bytes;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
@@ -11,6 +13,7 @@ import java.nio.ByteOrder;
  * bytes. It is transmitted in a small data field (the note) of the receiver's {@code ack} lock; see
  * docs/reference/formats.md.
  */
+@Api
 public sealed interface Answer {
   /** The maximum size of an encoded answer, in bytes. */
   int MAX_BYTES = 36;
@@ -42,6 +45,7 @@ public sealed interface Answer {
    * reports failed member disks or missed writes. The sender must take the report into account when
    * it changes the array's members.
    */
+  @Internal
   record Lost(DiskFailureReport losses) implements Answer {
     /**
      * Reports that a departing node's writes might not have reached every disk. The node either
@@ -77,6 +81,7 @@ public sealed interface Answer {
   }
 
   /** Encodes an answer. */
+  @Internal
   static Bytes encode(Answer answer) {
     return switch (answer) {
       case Accepted() -> Bytes.EMPTY;
@@ -91,6 +96,7 @@ public sealed interface Answer {
   }
 
   /** Decodes an answer. Malformed input is treated as a refusal. */
+  @Internal
   static Answer decode(Bytes note) {
     if (note.size() == 0) {
       return new Accepted();
@@ -112,11 +118,11 @@ public sealed interface Answer {
    * The first byte of an encoded answer that lists failing member disks. A text answer never begins
    * with this byte.
    */
-  byte FAILING = 1;
+  @Internal byte FAILING = 1;
 
   /**
    * The first byte of an encoded answer if a write did not reach every member disk. Such an answer
    * also contains the list of failing members, which can be empty.
    */
-  byte MISSED = 2;
+  @Internal byte MISSED = 2;
 }

@@ -1,6 +1,9 @@
 package io.mirrorctl.dlm.message;
 
+import io.mirrorctl.core.env.Api;
+
 /** The outcome of a request to begin a transaction. */
+@Api
 public sealed interface Begun {
 
   /**

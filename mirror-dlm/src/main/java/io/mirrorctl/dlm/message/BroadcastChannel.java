@@ -1,6 +1,8 @@
 package io.mirrorctl.dlm.message;
 
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.core.env.BackgroundTasks;
+import io.mirrorctl.core.env.Internal;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.callback.CallbackExecutor;
 import io.mirrorctl.dlm.callback.CallbackExecutorProxies;
@@ -40,6 +42,7 @@ import java.util.function.Function;
  * listener on the event loop, which must be the lockspace's loop. A channel obtained from {@code
  * LockManager} uses callback threads instead of the event loop.
  */
+@Api
 public final class BroadcastChannel implements LockspaceListener {
   private final BroadcastChannelState state;
   private final BroadcastLockProtocol protocol;
@@ -56,6 +59,7 @@ public final class BroadcastChannel implements LockspaceListener {
    * @param answerTimeout the time limit for a member's answer; typically the timeout of a member
    *     disk plus five seconds
    */
+  @Internal
   public static BroadcastChannel of(
       Lockspace lockspace, Loop loop, Duration answerTimeout, ChannelListener listener) {
     var locks = new LockspaceMessagingLocks(lockspace);
@@ -89,6 +93,7 @@ public final class BroadcastChannel implements LockspaceListener {
    * superblocks, value blocks) during this transaction, while no other node can change that state.
    * Once the transaction ends, the node receives messages and must answer them promptly.
    */
+  @Internal
   public Pending<Begun> join() {
     return begin(true);
   }
@@ -118,6 +123,7 @@ public final class BroadcastChannel implements LockspaceListener {
    * event loop, and a request is withdrawn if its future is cancelled or times out. This method is
    * not part of the public API.
    */
+  @Internal
   public void relayThrough(CallbackExecutor executor) {
     callbacks = Optional.of(executor);
   }
@@ -228,6 +234,7 @@ public final class BroadcastChannel implements LockspaceListener {
     }
   }
 
+  @Internal
   @Override
   public void prep(long generation) {
     sender.onMemberDeath();
@@ -238,16 +245,19 @@ public final class BroadcastChannel implements LockspaceListener {
     sender.onMemberLeft(slot);
   }
 
+  @Internal
   @Override
   public void left(int slot, int node, boolean needsTakeover, long generation) {
     sender.onMemberLeft(slot);
   }
 
+  @Internal
   @Override
   public void done(long generation) {
     advance();
   }
 
+  @Internal
   @Override
   public void halted(String reason) {
     state.end(reason);

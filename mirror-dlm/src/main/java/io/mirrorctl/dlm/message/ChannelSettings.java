@@ -2,6 +2,7 @@ package io.mirrorctl.dlm.message;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.dlm.lock.LockspaceSettings;
 import java.time.Duration;
 import java.util.Map;
@@ -19,6 +20,7 @@ import java.util.function.Function;
  *     of the join transaction, during which no other node sends messages. The action returns a
  *     stage, and the transaction ends when that stage completes.
  */
+@Api
 public record ChannelSettings(
     LockspaceSettings lockspace, Duration limit, Function<Transaction, CompletionStage<?>> first) {
 

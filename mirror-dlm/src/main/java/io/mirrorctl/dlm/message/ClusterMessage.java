@@ -3,6 +3,8 @@ package io.mirrorctl.dlm.message;
 import static com.google.common.base.Preconditions.checkArgument;
 
 import io.mirrorctl.core.block.LostSession;
+import io.mirrorctl.core.env.Api;
+import io.mirrorctl.core.env.Internal;
 import io.mirrorctl.dlm.store.Bytes;
 import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
@@ -27,6 +29,7 @@ import java.util.stream.IntStream;
  * <p>Later releases may add message types and record components. To stay compatible, give every
  * {@code switch} a {@code default} branch, and use accessors instead of record patterns.
  */
+@Api
 public sealed interface ClusterMessage {
 
   /** A message that a receiver is allowed to refuse. */
@@ -42,6 +45,7 @@ public sealed interface ClusterMessage {
    *
    * @param device the UUID of the disk, as stored in its superblock
    */
+  @Internal
   record NewDisk(UUID device, int number) implements Proposal {
     /**
      * The refusal reason that a node gives if it cannot find the disk. The sender can retry the
@@ -62,6 +66,7 @@ public sealed interface ClusterMessage {
    * @param parts the total number of parts
    * @param text 1 to 48 non-zero bytes of UTF-8, which may be split in the middle of a character
    */
+  @Internal
   record DiskName(int part, int parts, Bytes text) implements Proposal {
     static final int MAX_BYTES = 48;
 
@@ -102,6 +107,7 @@ public sealed interface ClusterMessage {
    * Proposes to remove a member from the array. The member must be a spare or faulty disk, which
    * has no role in the mirror.
    */
+  @Internal
   record Remove(int number) implements Proposal {
     public Remove {
       checkNumber(number);
@@ -113,6 +119,7 @@ public sealed interface ClusterMessage {
    * sending node. Each receiver probes the disk, and refuses the proposal with the reason {@code
    * reached} if the disk responds. A receiver accepts the proposal if its probe fails or times out.
    */
+  @Internal
   record Probe(int number) implements Proposal {
     public Probe {
       checkNumber(number);
@@ -126,6 +133,7 @@ public sealed interface ClusterMessage {
    * reports success by refusing the message with the reason {@code cut}. A receiver that accepts
    * the message could not confirm that the session was terminated.
    */
+  @Internal
   record Cut(int number, LostSession session) implements Proposal {
     public Cut {
       checkNumber(number);
@@ -138,6 +146,7 @@ public sealed interface ClusterMessage {
    *
    * @param chunkSectors the number of sectors that one bit covers; a power of two
    */
+  @Internal
   record BitmapResize(long sectors, long chunkSectors) implements Proposal {
     private static final String TOO_SMALL = "too small: ";
 
@@ -197,6 +206,7 @@ public sealed interface ClusterMessage {
    * md-cluster. Arrays in mirrorctl neither send this message nor act on it, because the {@code
    * resync} lock already shows that a resync is running.
    */
+  @Internal
   record ResyncStart() implements Proposal {}
 
   /**
@@ -207,6 +217,7 @@ public sealed interface ClusterMessage {
    * @param events the event count that the superblocks will have at the next step
    * @param failing the numbers of the failed members; empty for other kinds of change
    */
+  @Internal
   record Hold(Change change, long events, Bits256 failing) implements Fact {
     public Hold {
       checkEvents(events);
@@ -216,6 +227,7 @@ public sealed interface ClusterMessage {
   }
 
   /** The kind of change to the set of members. */
+  @Internal
   enum Change {
     /** Members have failed. */
     FAILED,
@@ -239,6 +251,7 @@ public sealed interface ClusterMessage {
    * @param events the event count in the new superblocks
    * @param source the number of a member that has the new superblock
    */
+  @Internal
   record MetadataUpdated(long events, int source) implements Fact {
     public MetadataUpdated {
       checkEvents(events);
@@ -251,6 +264,7 @@ public sealed interface ClusterMessage {
    *
    * @param events the event count that the preceding {@link MetadataUpdated} message announced
    */
+  @Internal
   record Resume(long events) implements Fact {
     public Resume {
       checkEvents(events);
@@ -263,15 +277,18 @@ public sealed interface ClusterMessage {
    *
    * @param sequence the sequence number of the proposal
    */
+  @Internal
   record Abort(int sequence) implements Fact {}
 
   /**
    * Announces the ranges that the sender is now resyncing. These ranges replace any ranges that the
    * sender announced earlier.
    */
+  @Internal
   record Resyncing(ResyncWindows windows) implements Fact {}
 
   /** Announces that the sender is no longer resyncing. */
+  @Internal
   record ResyncFinished() implements Fact {}
 
   /**
@@ -281,6 +298,7 @@ public sealed interface ClusterMessage {
    *
    * @param slot the slot whose bitmap must be taken over, from 0 to 65535
    */
+  @Internal
   record BitmapNeedsSync(int slot) implements Fact {
     public BitmapNeedsSync {
       checkArgument(slot >= 0 && slot <= 0xFFFF, "%s is not a valid slot", slot);
@@ -293,6 +311,7 @@ public sealed interface ClusterMessage {
    *
    * @param slot the slot of the node that rewrites the superblocks, from 0 to 65535
    */
+  @Internal
   record Rewrite(int slot) implements Fact {
     public Rewrite {
       checkArgument(slot >= 0 && slot <= 0xFFFF, "%s is not a valid slot", slot);
@@ -304,6 +323,7 @@ public sealed interface ClusterMessage {
    * to clients. This message type comes from Linux's md-cluster. Arrays in mirrorctl neither send
    * this message nor act on it, because the superblocks convey the same information.
    */
+  @Internal
   record ChangeCapacity(long sectors) implements Fact {
     public ChangeCapacity {
       checkSectors(sectors);

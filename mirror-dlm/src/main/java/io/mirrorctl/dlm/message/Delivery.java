@@ -1,6 +1,10 @@
 package io.mirrorctl.dlm.message;
 
+import io.mirrorctl.core.env.Api;
+import io.mirrorctl.core.env.Internal;
+
 /** The outcome of sending a message. */
+@Api
 public sealed interface Delivery {
 
   /**
@@ -12,7 +16,7 @@ public sealed interface Delivery {
    * @param losses the disk failures that receivers reported in their answers to a {@link
    *     ClusterMessage.Hold}
    */
-  record Delivered(DiskFailureReport losses) implements Delivery {}
+  record Delivered(@Internal DiskFailureReport losses) implements Delivery {}
 
   /**
    * A member refused the proposal. All receivers have already undone the proposal, and the sender

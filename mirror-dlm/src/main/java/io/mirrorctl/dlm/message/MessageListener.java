@@ -1,9 +1,11 @@
 package io.mirrorctl.dlm.message;
 
+import io.mirrorctl.core.env.Api;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
 /** A listener that applies the messages of other nodes. It is called on the event loop. */
+@Api
 @FunctionalInterface
 public interface MessageListener {
   /**

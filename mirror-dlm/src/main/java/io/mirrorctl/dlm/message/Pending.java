@@ -1,8 +1,10 @@
 package io.mirrorctl.dlm.message;
 
+import io.mirrorctl.core.env.Api;
 import java.util.concurrent.CompletableFuture;
 
 /** A handle through which the caller can await or cancel a request to the broadcast channel. */
+@Api
 public final class Pending<T> {
   private final CompletableFuture<T> outcome;
   private final Runnable cancel;

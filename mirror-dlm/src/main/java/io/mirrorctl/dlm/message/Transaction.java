@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.message;
 
+import io.mirrorctl.core.env.Api;
 import java.util.concurrent.CompletableFuture;
 
 /**
@@ -9,6 +10,7 @@ import java.util.concurrent.CompletableFuture;
  * message is in flight or the transaction has ended. Methods may be called from any thread; futures
  * complete on the event loop.
  */
+@Api
 public interface Transaction {
   /**
    * Returns whether a dead node might have left an earlier transaction incomplete. The result stays

@@ -5,8 +5,6 @@
  * every {@link DesiredArray} that is not running. It reaches disks, clients and the cluster only
  * through {@link ArrayHost}, so that a node and a simulated host run the same code. See
  * docs/protocols/starting.md.
- *
- * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.dlm.reconcile;

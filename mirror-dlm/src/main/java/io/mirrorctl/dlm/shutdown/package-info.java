@@ -5,8 +5,6 @@
  * <p>{@code ShutdownSequencer} is the entry point. It exchanges announcements with the other hosts
  * through {@code ShutdownAnnouncements}, and {@code ShutdownWaitRule} decides when a stage may
  * stop.
- *
- * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.dlm.shutdown;

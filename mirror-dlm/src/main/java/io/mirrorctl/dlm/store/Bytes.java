@@ -1,11 +1,13 @@
 package io.mirrorctl.dlm.store;
 
+import io.mirrorctl.core.env.Api;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
 import java.util.HexFormat;
 
 /** An immutable sequence of bytes. Two instances are equal if they have the same content. */
+@Api
 public final class Bytes {
   /** The empty sequence. */
   public static final Bytes EMPTY = new Bytes(new byte[0]);

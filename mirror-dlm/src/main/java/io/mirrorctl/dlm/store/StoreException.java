@@ -1,6 +1,9 @@
 package io.mirrorctl.dlm.store;
 
+import io.mirrorctl.core.env.Api;
+
 /** Signals that a store operation failed. The message says what failed and why. */
+@Api
 public class StoreException extends Exception {
   private static final long serialVersionUID = 1;
 

@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.zookeeper;
 
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
 import io.mirrorctl.dlm.store.StoreException;
@@ -35,6 +36,7 @@ import org.apache.zookeeper.util.ServiceUtils;
  * <p>Threading: {@code start} and {@code close} block. All methods are safe to call from any
  * thread.
  */
+@Api
 public final class EmbeddedZooKeeper implements AutoCloseable {
   /**
    * The configuration of an embedded server.

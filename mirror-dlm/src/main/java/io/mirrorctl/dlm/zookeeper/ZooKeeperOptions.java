@@ -1,5 +1,6 @@
 package io.mirrorctl.dlm.zookeeper;
 
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.dlm.store.StorePath;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -25,6 +26,7 @@ import java.util.stream.Stream;
  * @param sasl whether to log in with SASL, as specified in the section "Client" of the JVM's JAAS
  *     configuration; the SASL user owns all znodes
  */
+@Api
 public record ZooKeeperOptions(
     String connectString,
     String root,

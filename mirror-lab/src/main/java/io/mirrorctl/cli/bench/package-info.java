@@ -1,6 +1,2 @@
-/**
- * Measures the overhead of mirroring on a host.
- *
- * <p>Not API: may change in any release.
- */
+/** Measures the overhead of mirroring on a host. */
 package io.mirrorctl.cli.bench;

@@ -1,7 +1,5 @@
 /**
  * The demo: two nodes share a mirror, one is killed during writes, and the demo verifies that no
  * data is lost.
- *
- * <p>Not API: may change in any release.
  */
 package io.mirrorctl.cli.demo;

@@ -1,6 +1,2 @@
-/**
- * Runs simulated clusters on all processors.
- *
- * <p>Not API: may change in any release.
- */
+/** Runs simulated clusters on all processors. */
 package io.mirrorctl.cli.simulate;

@@ -1,7 +1,5 @@
 /**
  * The soak test: a cluster of processes under load and injected faults, and a ledger of every block
  * that was written to it.
- *
- * <p>Not API: may change in any release.
  */
 package io.mirrorctl.cli.soak;

@@ -1,8 +1,10 @@
 package io.mirrorctl.node.answer;
 
+import io.mirrorctl.core.env.Api;
 import java.io.IOException;
 
 /** Thrown to terminate a command with an exit status and a human-readable message. */
+@Api
 public final class CommandException extends IOException {
   private static final long serialVersionUID = 1L;
 

@@ -1,9 +1,12 @@
 package io.mirrorctl.node.answer;
 
+import io.mirrorctl.core.env.Api;
+
 /**
  * The exit status of a command, for use by scripts. The numeric values are part of the public
  * interface.
  */
+@Api
 public enum ExitCode {
   DONE(0, "success; a check or comparison found no differences", ""),
   FAILED(

@@ -2,6 +2,7 @@ package io.mirrorctl.node.cluster;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.dlm.cluster.PathPolicy;
 import io.mirrorctl.dlm.member.Heartbeat;
 import io.mirrorctl.dlm.member.MemberSettings;
@@ -33,6 +34,7 @@ import java.util.regex.Pattern;
  * @param paths the policy that applies when this node cannot reach a member but the other nodes can
  * @param unfenced whether this node stores the opt-out of {@link #withoutFencing} when it joins
  */
+@Api
 public record ClusterConfig(
     String cluster,
     String node,

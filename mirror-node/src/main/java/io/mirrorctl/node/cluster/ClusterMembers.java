@@ -1,6 +1,7 @@
 package io.mirrorctl.node.cluster;
 
 import com.fasterxml.jackson.annotation.JsonInclude;
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.dlm.member.Diagnostics;
@@ -21,6 +22,7 @@ import java.util.function.IntFunction;
  * @param zookeeper this node's ZooKeeper request counts in its current session
  * @param nodes all nodes in the view, ordered by number
  */
+@Api
 public record ClusterMembers(
     String cluster,
     long epoch,

@@ -5,7 +5,5 @@
  * (through {@code ClusterJoiner}), and {@code MembershipEventForwarder} forwards the events of one
  * incarnation. {@code NodeNumberAssignment} finds the number for a name. {@link
  * ClusterAdminOperations} provides the operator commands.
- *
- * <p>API: {@link ClusterConfig} and {@link ClusterMembers}. The rest may change in any release.
  */
 package io.mirrorctl.node.cluster;

@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon;
 
 import com.fasterxml.jackson.annotation.JsonInclude;
+import io.mirrorctl.core.env.Api;
 import java.util.List;
 import java.util.Optional;
 import java.util.OptionalLong;
@@ -20,6 +21,7 @@ import java.util.OptionalLong;
  * @param checksums the state of the checksums; empty if the array has no checksums. The JSON omits
  *     an empty value for compatibility with older readers
  */
+@Api
 public record ArrayDetail(
     String name,
     String setName,

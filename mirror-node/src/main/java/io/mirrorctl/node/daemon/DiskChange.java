@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon;
 
 import io.mirrorctl.core.block.ShellQuoter;
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.ReportedState.OfArray;
 import io.mirrorctl.node.answer.ReportedState.OfMember;
@@ -13,6 +14,7 @@ import java.util.Optional;
  * @param sentence a human-readable description of what happened to the disk
  * @param array the state of the array after the operation
  */
+@Api
 public record DiskChange(String disk, String sentence, ArrayDetail array) {
 
   /** Returns the result of adding a disk to the array. */

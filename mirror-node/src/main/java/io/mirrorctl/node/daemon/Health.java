@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon;
 
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
+import io.mirrorctl.core.env.Api;
 import java.util.Comparator;
 import java.util.List;
 
@@ -12,6 +13,7 @@ import java.util.List;
  * @param stale the reasons why the list of problems may be outdated or incomplete, one sentence per
  *     reason
  */
+@Api
 @JsonIgnoreProperties(ignoreUnknown = true)
 public record Health(String node, List<Problem> problems, List<String> stale) {
   /** Sorts the problems by severity. Problems of equal severity keep their order. */

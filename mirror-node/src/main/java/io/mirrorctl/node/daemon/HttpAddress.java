@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon;
 
 import com.google.common.net.HostAndPort;
+import io.mirrorctl.core.env.Api;
 import java.net.InetAddress;
 import java.net.UnknownHostException;
 
@@ -10,6 +11,7 @@ import java.net.UnknownHostException;
  * @param host a host name or an IP address
  * @param port the port, or 0 to let the system choose a free one
  */
+@Api
 public record HttpAddress(String host, int port) {
   private static final String LOOPBACK = "127.0.0.1";
 

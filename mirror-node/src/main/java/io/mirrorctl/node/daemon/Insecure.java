@@ -1,8 +1,10 @@
 package io.mirrorctl.node.daemon;
 
+import io.mirrorctl.core.env.Api;
 import java.util.Locale;
 
 /** A protocol for which an operator can turn authentication off. */
+@Api
 public enum Insecure {
   /** NBD clients need no certificate on a TCP port. */
   NBD,

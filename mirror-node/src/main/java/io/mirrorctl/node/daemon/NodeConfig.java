@@ -2,6 +2,8 @@ package io.mirrorctl.node.daemon;
 
 import com.google.common.collect.Sets;
 import io.mirrorctl.core.array.ArrayOptions;
+import io.mirrorctl.core.env.Api;
+import io.mirrorctl.core.env.Internal;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdTls;
 import io.mirrorctl.net.AddressRange;
@@ -42,6 +44,7 @@ import java.util.function.Consumer;
  * @param writeCache see {@link #withWriteCache}
  * @param insecure see {@link #withInsecure}
  */
+@Api
 public record NodeConfig(
     String name,
     Optional<Path> socket,
@@ -53,7 +56,7 @@ public record NodeConfig(
     ScanConfig scan,
     Optional<HttpAddress> http,
     List<AddressRange> allowed,
-    TargetConfig targets,
+    @Internal TargetConfig targets,
     Duration diskTimeout,
     Map<String, Object> settings,
     boolean autoReAdd,
@@ -71,6 +74,7 @@ public record NodeConfig(
   }
 
   /** Creates a configuration that authenticates all clients and has no write cache. */
+  @Internal
   public NodeConfig(
       String name,
       Optional<Path> socket,
@@ -108,6 +112,7 @@ public record NodeConfig(
   }
 
   /** Creates a configuration without pools. */
+  @Internal
   public NodeConfig(
       String name,
       Optional<Path> socket,
@@ -145,6 +150,7 @@ public record NodeConfig(
    * Creates a configuration in which the node automatically re-adds a disk that returns after a
    * transient failure.
    */
+  @Internal
   public NodeConfig(
       String name,
       Optional<Path> socket,
@@ -179,6 +185,7 @@ public record NodeConfig(
   /**
    * Creates a configuration with an empty {@code settings} map. The map is used only in reports.
    */
+  @Internal
   public NodeConfig(
       String name,
       Optional<Path> socket,
@@ -312,6 +319,7 @@ public record NodeConfig(
    * Returns a copy that serves iSCSI targets. If the node has a {@linkplain #withSocket control
    * socket}, operators can create and change targets with {@code mirrorctl target}.
    */
+  @Internal
   public NodeConfig withTargets(TargetConfig value) {
     return copyWith(draft -> draft.targets = value);
   }

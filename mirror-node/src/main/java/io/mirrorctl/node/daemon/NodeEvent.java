@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon;
 
 import com.fasterxml.jackson.annotation.JsonInclude;
 import com.google.common.collect.ImmutableSet;
+import io.mirrorctl.core.env.Api;
 import java.time.Instant;
 import java.util.Optional;
 import java.util.stream.Collectors;
@@ -21,6 +22,7 @@ import tools.jackson.databind.node.ObjectNode;
  * @param state whether the event describes a condition that began earlier and still exists, rather
  *     than a new occurrence
  */
+@Api
 @JsonInclude(JsonInclude.Include.NON_ABSENT)
 public record NodeEvent(
     String time,

@@ -6,6 +6,7 @@ import static java.util.Objects.requireNonNull;
 import com.fasterxml.jackson.annotation.JsonFormat;
 import com.fasterxml.jackson.annotation.JsonTypeInfo;
 import com.fasterxml.jackson.annotation.JsonTypeName;
+import io.mirrorctl.core.env.Api;
 import java.util.List;
 
 /**
@@ -130,6 +131,7 @@ public sealed interface NodeRequest<A>
       permits SnapshotChange, VolumeChange, VolumeCopy, VolumeRollback {}
 
   /** Starts an array. */
+  @Api
   @JsonTypeName("assemble")
   record Assemble(
       String array,

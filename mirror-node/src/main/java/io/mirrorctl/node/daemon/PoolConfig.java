@@ -2,7 +2,9 @@ package io.mirrorctl.node.daemon;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.Internal;
 import io.mirrorctl.core.pool.PoolMarker;
 import io.mirrorctl.nbd.NbdUri;
 import java.io.IOException;
@@ -20,6 +22,7 @@ import java.util.regex.Pattern;
  * @param location for a standalone node, the absolute path of the directory; for a cluster node,
  *     the URL at which all nodes reach the pool's server, without an export name
  */
+@Api
 public record PoolConfig(String name, UUID uuid, String location) {
   private static final Pattern NAME = Pattern.compile("[A-Za-z0-9][A-Za-z0-9._+-]{0,127}");
 
@@ -33,6 +36,7 @@ public record PoolConfig(String name, UUID uuid, String location) {
    *
    * @throws IllegalArgumentException if the name is invalid
    */
+  @Internal
   public static void checkName(String name) {
     checkArgument(
         NAME.matcher(name).matches(),

@@ -2,6 +2,8 @@ package io.mirrorctl.node.daemon;
 
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
 import com.fasterxml.jackson.annotation.JsonInclude;
+import io.mirrorctl.core.env.Api;
+import io.mirrorctl.core.env.Internal;
 import java.util.List;
 import java.util.Optional;
 import java.util.OptionalLong;
@@ -15,6 +17,7 @@ import java.util.UUID;
  * @param snapshots the snapshots, including those of deleted volumes, the oldest first
  * @param schedules the schedules of the volumes that have or had one
  */
+@Api
 @JsonIgnoreProperties(ignoreUnknown = true)
 public record PoolOverview(
     List<Pool> pools,
@@ -244,6 +247,7 @@ public record PoolOverview(
   }
 
   /** Lists names in a sentence, and abbreviates a long list. */
+  @Internal
   public static String abbreviate(List<String> names) {
     int shown = 5;
     return names.size() <= shown + 1

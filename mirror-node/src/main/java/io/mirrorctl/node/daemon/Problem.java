@@ -4,6 +4,7 @@ import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
 import com.fasterxml.jackson.annotation.JsonInclude;
 import com.fasterxml.jackson.annotation.JsonSetter;
 import com.fasterxml.jackson.annotation.Nulls;
+import io.mirrorctl.core.env.Api;
 import java.time.Instant;
 import java.util.List;
 import java.util.Objects;
@@ -31,6 +32,7 @@ import java.util.stream.Stream;
  * @param host the host on which the command must run, or empty if any host with a node will do
  * @param details the evidence, such as error messages, one sentence each
  */
+@Api
 @JsonIgnoreProperties(ignoreUnknown = true)
 public record Problem(
     String code,

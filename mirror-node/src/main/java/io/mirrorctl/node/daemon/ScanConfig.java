@@ -2,6 +2,8 @@ package io.mirrorctl.node.daemon;
 
 import static java.util.stream.Collectors.toSet;
 
+import io.mirrorctl.core.env.Api;
+import io.mirrorctl.core.env.Internal;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner;
 import java.nio.file.Path;
 import java.util.List;
@@ -17,6 +19,7 @@ import java.util.Set;
  * @param last the file in which the node records the disks of its arrays so that it can find them
  *     again; if empty, the record does not outlive the process
  */
+@Api
 public record ScanConfig(List<String> disks, List<WantedArray> arrays, Optional<Path> last) {
   /** The empty configuration. */
   public static final ScanConfig NONE = new ScanConfig(List.of(), List.of());
@@ -37,6 +40,7 @@ public record ScanConfig(List<String> disks, List<WantedArray> arrays, Optional<
   }
 
   /** Returns a copy without the arrays named in the given requests. */
+  @Internal
   public ScanConfig without(List<NodeRequest.Assemble> others) {
     Set<String> names = others.stream().map(NodeRequest.Assemble::array).collect(toSet());
     return new ScanConfig(

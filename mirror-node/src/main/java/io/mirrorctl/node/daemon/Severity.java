@@ -1,8 +1,10 @@
 package io.mirrorctl.node.daemon;
 
+import io.mirrorctl.core.env.Api;
 import java.util.Locale;
 
 /** The severity of an event or a problem, in ascending order. The names are stable. */
+@Api
 public enum Severity {
   DEBUG("internal details that accompany other events"),
   INFO("normal operation or planned work"),

@@ -4,6 +4,7 @@ import static java.util.Objects.requireNonNull;
 
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
 import com.fasterxml.jackson.annotation.JsonTypeName;
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.dlm.volume.SnapshotPolicy;
 import java.util.List;
 import java.util.UUID;
@@ -59,6 +60,7 @@ public sealed interface SnapshotChange<A> extends NodeRequest.OfVolumes<A> {
    * @param expired the existing snapshots that its policy does not keep. Up to four of them are
    *     deleted after each new snapshot
    */
+  @Api
   @JsonIgnoreProperties(ignoreUnknown = true)
   record Scheduled(SnapshotSchedule schedule, List<String> expired) {}
 
@@ -68,6 +70,7 @@ public sealed interface SnapshotChange<A> extends NodeRequest.OfVolumes<A> {
    * @param name {@code VOLUME@NAME}
    * @param pendingFiles the images that will be removed as soon as their pools allow it
    */
+  @Api
   @JsonIgnoreProperties(ignoreUnknown = true)
   record Deleted(String name, UUID uuid, List<String> pendingFiles) {}
 }

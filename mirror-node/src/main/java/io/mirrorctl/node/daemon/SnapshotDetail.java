@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon;
 
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
+import io.mirrorctl.core.env.Api;
 import io.mirrorctl.core.pool.SnapshotId;
 import java.time.Instant;
 import java.util.Collection;
@@ -18,6 +19,7 @@ import java.util.UUID;
  *     #DELETING}
  * @param recorded false if the snapshot's record was lost, so that only its files describe it
  */
+@Api
 @JsonIgnoreProperties(ignoreUnknown = true)
 public record SnapshotDetail(
     String name,

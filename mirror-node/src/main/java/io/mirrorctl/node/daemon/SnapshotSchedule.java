@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon;
 
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
+import io.mirrorctl.core.env.Api;
 import java.time.Instant;
 import java.util.Optional;
 
@@ -12,6 +13,7 @@ import java.util.Optional;
  * @param due when the next snapshot is or was due, if any is
  * @param failure why that snapshot has not been taken, if this node has tried to take it
  */
+@Api
 @JsonIgnoreProperties(ignoreUnknown = true)
 public record SnapshotSchedule(
     String volume,

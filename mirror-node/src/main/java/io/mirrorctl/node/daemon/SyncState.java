@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon;
 
 import com.fasterxml.jackson.annotation.JsonProperty;
+import io.mirrorctl.core.env.Api;
 import java.util.Optional;
 
 /**
@@ -13,6 +14,7 @@ import java.util.Optional;
  * @param etaSeconds the estimated remaining time, or -1 if unknown
  * @param mismatchBytes the number of mismatched bytes that a check or repair has found so far
  */
+@Api
 public record SyncState(
     String action,
     double percent,

@@ -5,6 +5,7 @@ import static java.util.Objects.requireNonNull;
 
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
 import com.fasterxml.jackson.annotation.JsonTypeName;
+import io.mirrorctl.core.env.Api;
 import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
@@ -26,6 +27,7 @@ public sealed interface VolumeChange<A> extends NodeRequest.OfVolumes<A> {
    * @param pools the pool of each copy, or an empty list to choose the pools automatically
    * @param coherent whether the requests of different nodes are serialized
    */
+  @Api
   @JsonTypeName("create-volume")
   record Create(
       String array,
@@ -82,6 +84,7 @@ public sealed interface VolumeChange<A> extends NodeRequest.OfVolumes<A> {
    *
    * @param existed whether an earlier request had already created it
    */
+  @Api
   @JsonIgnoreProperties(ignoreUnknown = true)
   record Created(
       String name,
@@ -104,6 +107,7 @@ public sealed interface VolumeChange<A> extends NodeRequest.OfVolumes<A> {
    *
    * @param pendingFiles the files that will be removed as soon as their pools allow it
    */
+  @Api
   @JsonIgnoreProperties(ignoreUnknown = true)
   record Deleted(String name, UUID uuid, List<String> pendingFiles) {}
 

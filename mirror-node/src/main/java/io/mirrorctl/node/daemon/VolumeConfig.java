@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import io.mirrorctl.core.env.Api;
 import java.time.Duration;
 import java.util.HashSet;
 import java.util.List;
@@ -15,6 +16,7 @@ import java.util.Set;
  * @param replaceAfter how long a member of a volume may be unreachable or out of space before it is
  *     replaced in another pool; empty if members are never replaced automatically
  */
+@Api
 public record VolumeConfig(List<PoolConfig> pools, Optional<Duration> replaceAfter) {
   /** No pools, and replacement after 30 minutes. */
   public static final VolumeConfig DEFAULT =

@@ -6,6 +6,7 @@ import static java.util.Objects.requireNonNull;
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
 import com.fasterxml.jackson.annotation.JsonInclude;
 import com.fasterxml.jackson.annotation.JsonTypeName;
+import io.mirrorctl.core.env.Api;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Optional;
@@ -28,6 +29,7 @@ public sealed interface VolumeCopy<A> extends NodeRequest.OfVolumes<A> {
    * @param pools the pool of each copy, or an empty list to choose the pools automatically
    * @param coherent whether the requests of different nodes are serialized
    */
+  @Api
   record Target(
       String name,
       long sizeBytes,
@@ -128,6 +130,7 @@ public sealed interface VolumeCopy<A> extends NodeRequest.OfVolumes<A> {
    * @param missingMembers the number of copies that are added as soon as a pool can take them
    * @param faults describes each copy of the snapshot in which a fault was found and bypassed
    */
+  @Api
   @JsonIgnoreProperties(ignoreUnknown = true)
   record Filled(VolumeChange.Created volume, int missingMembers, List<String> faults) {}
 
@@ -169,6 +172,7 @@ public sealed interface VolumeCopy<A> extends NodeRequest.OfVolumes<A> {
    * @param backingFile the name of the previous file of the chain
    * @param existed whether both files already existed, and were only verified
    */
+  @Api
   record Backup(
       Exported snapshot,
       Path path,
@@ -185,6 +189,7 @@ public sealed interface VolumeCopy<A> extends NodeRequest.OfVolumes<A> {
    * @param sectorBytes the sector size, which a raw image does not record
    * @param faults describes each copy of the snapshot in which a fault was found and bypassed
    */
+  @Api
   @JsonIgnoreProperties(ignoreUnknown = true)
   record Exported(UUID uuid, long sizeBytes, int sectorBytes, List<String> faults) {}
 }

@@ -7,6 +7,7 @@ import com.fasterxml.jackson.annotation.JsonInclude;
 import com.fasterxml.jackson.annotation.JsonSetter;
 import com.fasterxml.jackson.annotation.JsonTypeName;
 import com.fasterxml.jackson.annotation.Nulls;
+import io.mirrorctl.core.env.Api;
 import java.time.Instant;
 import java.util.List;
 import java.util.Optional;
@@ -20,6 +21,7 @@ import java.util.UUID;
  */
 public sealed interface VolumeRollback<A> extends NodeRequest.OfVolumes<A> {
   /** Whether a rollback first takes a snapshot with which it can be undone. */
+  @Api
   enum Undo {
     /** The rollback takes the snapshot, and fails if it cannot. */
     SNAPSHOT,
@@ -28,6 +30,7 @@ public sealed interface VolumeRollback<A> extends NodeRequest.OfVolumes<A> {
   }
 
   /** What the caller knows about the iSCSI initiators that have not logged out. */
+  @Api
   enum Initiators {
     /** They may return with cached data, so the rollback is refused. */
     MAY_RETURN,
@@ -69,6 +72,7 @@ public sealed interface VolumeRollback<A> extends NodeRequest.OfVolumes<A> {
    * @param takesUndo whether the current data would be kept as a snapshot
    * @param luns describes each LUN that presents the volume
    */
+  @Api
   @JsonIgnoreProperties(ignoreUnknown = true)
   record Plan(
       String snapshot,
@@ -122,6 +126,7 @@ public sealed interface VolumeRollback<A> extends NodeRequest.OfVolumes<A> {
    * @param rollbackMillis the time for everything else
    * @param faults describes each copy of a snapshot in which a fault was found and bypassed
    */
+  @Api
   @JsonIgnoreProperties(ignoreUnknown = true)
   record Result(
       String snapshot,

@@ -2,6 +2,8 @@ package io.mirrorctl.node.daemon;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import io.mirrorctl.core.env.Api;
+import io.mirrorctl.core.env.Internal;
 import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
@@ -19,6 +21,7 @@ import java.util.UUID;
  * @param requiresAllDisks whether an automatic start requires all members, even if the cluster can
  *     confirm that the available disks are current
  */
+@Api
 public record WantedArray(
     String name,
     List<String> disks,
@@ -54,6 +57,7 @@ public record WantedArray(
    *
    * @throws IllegalArgumentException if the name is invalid
    */
+  @Internal
   public static void checkName(String name) {
     ArrayNameValidator.check(name);
   }

@@ -18,16 +18,5 @@
  *   <li>{@code pools} finds and watches the pools
  *   <li>{@code events} and {@code meter} record events and measurements
  * </ul>
- *
- * <p>API: {@link Health}, {@link Problem}, {@link Severity}, {@link NodeConfig}, {@link Insecure},
- * {@link ScanConfig}, {@link TargetConfig}, {@link VolumeConfig}, {@link PoolConfig}, {@link
- * PoolOverview}, {@link VolumeChange.Create}, {@link VolumeChange.Created}, {@link
- * VolumeChange.Deleted}, {@link SnapshotDetail}, {@link SnapshotSchedule}, {@link
- * SnapshotChange.Scheduled}, {@link SnapshotChange.Deleted}, {@link VolumeCopy.Target}, {@link
- * VolumeCopy.Filled}, {@link VolumeCopy.Exported}, {@link VolumeCopy.Backup}, {@link
- * VolumeRollback.Undo}, {@link VolumeRollback.Initiators}, {@link VolumeRollback.Plan}, {@link
- * VolumeRollback.Result}, {@link WantedArray}, {@link NodeRequest.Assemble}, {@link HttpAddress},
- * {@link ArrayDetail}, {@link SyncState}, {@link DiskChange} and {@link NodeEvent}. The rest may
- * change in any release.
  */
 package io.mirrorctl.node.daemon;

@@ -1,8 +1,4 @@
-/**
- * The programs and the service manager of this host.
- *
- * <p>Not API: may change in any release.
- */
+/** The programs and the service manager of this host. */
 @NullMarked
 package io.mirrorctl.node.host;
 

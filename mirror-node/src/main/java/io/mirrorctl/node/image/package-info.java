@@ -1,8 +1,6 @@
 /**
  * The files of disk images, which an import reads and an export writes in the process of the
  * command rather than that of the node.
- *
- * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.node.image;

@@ -2,7 +2,5 @@
  * The interlink: an encrypted connection between two heads of iSCSI targets, over which they
  * exchange messages and data. An interlink outage does not determine which head may execute
  * commands.
- *
- * <p>Not API: may change in any release.
  */
 package io.mirrorctl.ha.link;

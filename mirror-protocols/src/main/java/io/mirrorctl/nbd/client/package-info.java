@@ -3,7 +3,5 @@
  * ReconnectingServerLink}, which maintains a {@link ClientSession} and replaces it when it is lost.
  * A session has one or more {@link NbdClientConnection}s, each negotiated by a {@link
  * ClientHandshake}.
- *
- * <p>Not API: may change in any release.
  */
 package io.mirrorctl.nbd.client;

@@ -3,8 +3,6 @@
  * nodes keep a {@link FailoverRecord} and change it according to {@link FailoverRules}. On each
  * host, a {@link FailoverLease} directs a {@link FailoverHost}, and {@link FailoverLeases} sends
  * its heartbeats to the nodes.
- *
- * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.nbd.failover;

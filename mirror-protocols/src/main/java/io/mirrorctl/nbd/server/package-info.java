@@ -4,7 +4,5 @@
  * of an {@link Export}, and sends the replies. {@link DiskFencingEnforcer} decides which clients
  * may use the disk of a disk server, and {@link AttachedClient} decides which host may have an
  * array attached. A {@link ServedPool} supplies the exports of a pool's server.
- *
- * <p>Not API: may change in any release.
  */
 package io.mirrorctl.nbd.server;

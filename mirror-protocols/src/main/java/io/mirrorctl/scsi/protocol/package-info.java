@@ -1,8 +1,6 @@
 /**
  * The values that the SCSI standards define: command descriptor blocks, parameter lists, status and
  * sense data, LUN numbers and ports. This package uses no other SCSI package.
- *
- * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.scsi.protocol;

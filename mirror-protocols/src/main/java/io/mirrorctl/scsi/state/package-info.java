@@ -3,8 +3,6 @@
  * progress and the roles of the nodes. {@link LunRecord} is that state, {@link LunRecordStore}
  * persists it, and {@link LunRecordAccessor} orders its changes against running commands. This
  * package does not know the commands.
- *
- * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.scsi.state;

@@ -1,6 +1,2 @@
-/**
- * In-memory disks for simulations, with injected faults and power cuts.
- *
- * <p>Not API: may change in any release.
- */
+/** In-memory disks for simulations, with injected faults and power cuts. */
 package io.mirrorctl.core.simulation;

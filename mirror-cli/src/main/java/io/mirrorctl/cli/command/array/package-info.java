@@ -1,6 +1,2 @@
-/**
- * The commands that create arrays, and that show and change the arrays of a node.
- *
- * <p>Not API: may change in any release.
- */
+/** The commands that create arrays, and that show and change the arrays of a node. */
 package io.mirrorctl.cli.command.array;

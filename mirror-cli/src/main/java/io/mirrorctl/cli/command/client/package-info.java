@@ -1,6 +1,2 @@
-/**
- * The commands that give outside clients access to volumes.
- *
- * <p>Not API: may change in any release.
- */
+/** The commands that give outside clients access to volumes. */
 package io.mirrorctl.cli.command.client;

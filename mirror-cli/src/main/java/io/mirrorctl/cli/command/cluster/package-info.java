@@ -1,6 +1,2 @@
-/**
- * The commands that show and change the nodes of a cluster.
- *
- * <p>Not API: may change in any release.
- */
+/** The commands that show and change the nodes of a cluster. */
 package io.mirrorctl.cli.command.cluster;

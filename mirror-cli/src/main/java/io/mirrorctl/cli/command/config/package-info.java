@@ -1,6 +1,2 @@
-/**
- * The parser for a node's configuration file; see {@link NodeConfigFile}.
- *
- * <p>Not API: may change in any release.
- */
+/** The parser for a node's configuration file; see {@link NodeConfigFile}. */
 package io.mirrorctl.cli.command.config;

@@ -1,6 +1,2 @@
-/**
- * The commands that access the disks of an array directly, without a node.
- *
- * <p>Not API: may change in any release.
- */
+/** The commands that access the disks of an array directly, without a node. */
 package io.mirrorctl.cli.command.disk;

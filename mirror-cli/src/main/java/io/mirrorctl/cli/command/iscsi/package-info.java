@@ -1,6 +1,2 @@
-/**
- * The iSCSI commands, which manage targets and the nodes that serve them jointly.
- *
- * <p>Not API: may change in any release.
- */
+/** The iSCSI commands, which manage targets and the nodes that serve them jointly. */
 package io.mirrorctl.cli.command.iscsi;

@@ -1,6 +1,2 @@
-/**
- * The commands that run a node or a disk server, and their options.
- *
- * <p>Not API: may change in any release.
- */
+/** The commands that run a node or a disk server, and their options. */
 package io.mirrorctl.cli.command.server;

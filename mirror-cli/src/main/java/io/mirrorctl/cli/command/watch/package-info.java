@@ -1,6 +1,2 @@
-/**
- * The commands that show a node's events, cluster locks and blocked requests.
- *
- * <p>Not API: may change in any release.
- */
+/** The commands that show a node's events, cluster locks and blocked requests. */
 package io.mirrorctl.cli.command.watch;

@@ -1,6 +1,2 @@
-/**
- * The code that commands share: base classes, common options, and waiting for a node.
- *
- * <p>Not API: may change in any release.
- */
+/** The code that commands share: base classes, common options, and waiting for a node. */
 package io.mirrorctl.cli.command.base;

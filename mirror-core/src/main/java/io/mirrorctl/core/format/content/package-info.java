@@ -5,7 +5,5 @@
  * other arrays. {@link DiskReuseDetector} determines whether such content is newer than the disk's
  * md superblock. {@link DiskContentSize} reads how much of a device its content uses, and {@link
  * ForeignPartitionDataDetector} examines partitions whose data has no known signature.
- *
- * <p>Not API: may change in any release.
  */
 package io.mirrorctl.core.format.content;

@@ -4,7 +4,5 @@
  * <p>{@link RunningArrayRegistry} connects them to the reconciler, which decides when they start
  * and stop. {@link NodeArrayHost} executes those decisions. Clients reach the arrays through the
  * implementations of {@link ProtocolFrontEnd}.
- *
- * <p>Not API: may change in any release.
  */
 package io.mirrorctl.node.daemon.arrays;

@@ -1,7 +1,5 @@
 /**
  * The execution of the requests that commands send to a node. {@link NodeRequestDispatcher} has one
  * case for each request.
- *
- * <p>Not API: may change in any release.
  */
 package io.mirrorctl.node.daemon.commands;

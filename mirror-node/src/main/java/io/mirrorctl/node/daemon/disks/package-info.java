@@ -7,7 +7,5 @@
  * chooses the disks of an array or refuses to assemble it. Two classes can propose the disks to
  * {@link AssemblyDiskSelector}: {@link AutoAssemblyDecision} for an operator's scan, and {@link
  * DesiredArrayDiskFinder} for an automatic start.
- *
- * <p>Not API: may change in any release.
  */
 package io.mirrorctl.node.daemon.disks;

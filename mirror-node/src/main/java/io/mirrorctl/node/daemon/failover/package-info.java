@@ -1,8 +1,6 @@
 /**
  * The node's part of automatic failover (docs/protocols/failover.md): it stores the failover
  * records in ZooKeeper, observes them, and executes the requests of hosts.
- *
- * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.node.daemon.failover;

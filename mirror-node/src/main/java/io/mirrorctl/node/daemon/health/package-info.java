@@ -3,8 +3,6 @@
  * findings into problems with a history. {@link NodeHealthMonitor} combines this node's problems
  * with the problems of other nodes. Status displays show the result without evaluating anything
  * themselves.
- *
- * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.node.daemon.health;

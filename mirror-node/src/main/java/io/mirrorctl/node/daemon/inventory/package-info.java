@@ -1,8 +1,6 @@
 /**
  * The records that a node or its cluster keeps outside the configuration file. The records list the
  * arrays that start automatically, the addresses of the nodes, and the disk servers.
- *
- * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.node.daemon.inventory;

@@ -1,6 +1,2 @@
-/**
- * Counts and times the requests of arrays and disks without locking; see {@link MeteredDevice}.
- *
- * <p>Not API: may change in any release.
- */
+/** Counts and times the requests of arrays and disks without locking; see {@link MeteredDevice}. */
 package io.mirrorctl.node.daemon.meter;

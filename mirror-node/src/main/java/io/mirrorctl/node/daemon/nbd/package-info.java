@@ -2,7 +2,5 @@
  * Serves a node's arrays over NBD. {@link NbdFrontEnd} is the entry point. {@link LunNbdWriteGuard}
  * keeps NBD clients from writing to an array that is an iSCSI LUN, and {@code
  * NbdIscsiExclusionLock} extends that to the other nodes.
- *
- * <p>Not API: may change in any release.
  */
 package io.mirrorctl.node.daemon.nbd;

@@ -1,8 +1,4 @@
-/**
- * The pools that a node can use, which {@link PoolCatalog} finds and watches.
- *
- * <p>Not API: may change in any release.
- */
+/** The pools that a node can use, which {@link PoolCatalog} finds and watches. */
 @NullMarked
 package io.mirrorctl.node.daemon.pools;
 

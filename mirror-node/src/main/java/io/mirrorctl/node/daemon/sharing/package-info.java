@@ -3,8 +3,6 @@
  * admits and revokes the hosts of one array. Each has a {@link SharingHost} with its lock and
  * connections, and the {@link SharerGroup} keeps the {@link SharerRecord} and the array's claim
  * consistent.
- *
- * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.node.daemon.sharing;

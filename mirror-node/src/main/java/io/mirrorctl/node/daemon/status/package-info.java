@@ -1,7 +1,5 @@
 /**
  * The status that a node or a disk server publishes. {@link HttpEndpoint} serves {@link Metric}s,
  * readiness and the status page of a {@link NodeStatusPublisher}.
- *
- * <p>Not API: may change in any release.
  */
 package io.mirrorctl.node.daemon.status;

@@ -1,8 +1,4 @@
-/**
- * Finds out which build of mirrorctl each service runs, on this host and in the cluster.
- *
- * <p>Not API: may change in any release.
- */
+/** Finds out which build of mirrorctl each service runs, on this host and in the cluster. */
 @NullMarked
 package io.mirrorctl.node.daemon.versions;
 

@@ -1,8 +1,6 @@
 /**
  * Volumes on a node: starting them from their pools, executing the commands that change them, and
  * connecting the reconciliation in {@code dlm.volume} to the node's arrays and clients.
- *
- * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.node.daemon.volumes;

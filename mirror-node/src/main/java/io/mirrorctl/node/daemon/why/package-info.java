@@ -2,7 +2,5 @@
  * Implements the {@code why} and {@code locks} commands. {@link LockAndWaitReportCollector}
  * collects everything that is waiting, and {@code WaitChainBuilder} determines the cause of each
  * wait.
- *
- * <p>Not API: may change in any release.
  */
 package io.mirrorctl.node.daemon.why;

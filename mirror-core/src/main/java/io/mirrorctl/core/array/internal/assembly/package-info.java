@@ -5,7 +5,5 @@
  * {@link StartRules} decides whether the array may start from the disks, and {@link
  * RollbackDetection} finds outdated members. {@link SharedArrayProperties} holds the properties
  * that nodes compare before they share an array.
- *
- * <p>Not API: may change in any release.
  */
 package io.mirrorctl.core.array.internal.assembly;

@@ -5,8 +5,6 @@
  * RedoAreaReservation} hides at the end of the array. {@link AtomicWriteCrashRecovery} completes
  * interrupted writes at assembly, and {@link DeadNodeAtomicWriteReplayer} completes those of a dead
  * node.
- *
- * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.core.array.internal.atomic;

@@ -8,7 +8,5 @@
  * {@link ChecksumStorage} stores checksums on the members. {@link ChecksumVerifier} and {@link
  * MemberCopyReconciler} decide which copy is correct, and {@link DamageLog} records the damage that
  * cannot be repaired.
- *
- * <p>Not API: may change in any release.
  */
 package io.mirrorctl.core.array.internal.integrity;

@@ -12,7 +12,5 @@
  * feature is off. Checksums implement {@link DataIntegrityHook}, {@link ClientIoResyncHook}, {@link
  * ReadDataVerifier}, {@link AllocationMapReader} and {@link ReadRepairDataVerifier}. Atomic writes
  * implement {@link AtomicWriteExecutor} and {@link InterruptedWriteOverlay}.
- *
- * <p>Not API: may change in any release.
  */
 package io.mirrorctl.core.array.internal.io;

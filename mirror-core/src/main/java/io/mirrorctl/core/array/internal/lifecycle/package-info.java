@@ -4,8 +4,6 @@
  * <p>{@link ArrayLifecycle} claims the disks, runs {@link ArrayStartupMetadataWriter}, starts the
  * features and the {@link PeriodicArrayMaintenance}, and finally runs {@link
  * ArrayShutdownMetadataWriter}.
- *
- * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.core.array.internal.lifecycle;

@@ -5,7 +5,5 @@
  * decides how a former member returns, and {@link ArrayResizer} changes the size. {@link
  * AutomaticReAdd} re-adds disks that become reachable again. {@link PendingMemberChange} holds what
  * this node has prepared for a change by another node.
- *
- * <p>Not API: may change in any release.
  */
 package io.mirrorctl.core.array.internal.management;

@@ -5,7 +5,5 @@
  * {@link DiskWatchdog} detects disks that stop responding. A {@link MirrorLeg} is a member with its
  * role and state, and {@link ParallelMemberIo} runs one operation on several members. A {@link
  * CandidateDisk} is a disk whose metadata has been read but which is not yet a member.
- *
- * <p>Not API: may change in any release.
  */
 package io.mirrorctl.core.array.internal.member;

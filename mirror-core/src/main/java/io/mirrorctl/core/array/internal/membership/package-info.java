@@ -6,7 +6,5 @@
  * MemberSetCommitter} then makes the change durable through an interface that the metadata package
  * implements. {@link UnresponsiveDiskPolicy}, {@link UnreachableDiskHandler}, {@link
  * DiskServerShutdownHandler} and {@link SpareAssigner} request changes automatically.
- *
- * <p>Not API: may change in any release.
  */
 package io.mirrorctl.core.array.internal.membership;

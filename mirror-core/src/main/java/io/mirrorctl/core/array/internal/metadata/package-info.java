@@ -5,8 +5,6 @@
  * MemberSetChangeApplier} updates it for each change of the members. {@link MetadataAreaLocator}
  * locates the adjacent records. {@link DiskIdentityMonitor} checks that a disk is still the same
  * member before its metadata is written.
- *
- * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.core.array.internal.metadata;

@@ -6,8 +6,6 @@
  * OwnerLivenessMonitor} determines whether another record is still being renewed. {@link
  * InUseDiskGuard} refuses to overwrite a disk that is in use, and {@link ClonedDiskDetector} checks
  * that all nodes use the same disks.
- *
- * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.core.array.internal.ownership;

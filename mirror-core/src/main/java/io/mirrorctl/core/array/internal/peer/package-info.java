@@ -3,8 +3,6 @@
  *
  * <p>{@link PeerRequestHandler} implements {@code ArrayControl}. After another node has changed the
  * members, {@link MemberChangeOutcome} reads the outcome from the superblocks.
- *
- * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.core.array.internal.peer;

@@ -4,8 +4,6 @@
  * <p>A {@link SyncCopyPass} selects the ranges, and {@link ResyncRangeCopier} copies each range. If
  * the array has checksums, the checksums determine the source. The {@code core.resync} package
  * decides when and how fast to copy.
- *
- * <p>Not API: may change in any release.
  */
 @NullMarked
 package io.mirrorctl.core.array.internal.sync;
