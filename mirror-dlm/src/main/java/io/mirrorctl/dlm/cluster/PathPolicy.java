@@ -2,7 +2,6 @@ package io.mirrorctl.dlm.cluster;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
-import io.mirrorctl.core.env.Api;
 import io.mirrorctl.core.env.Timeouts;
 import java.time.Duration;
 
@@ -18,7 +17,6 @@ import java.time.Duration;
  *     clients can use reaches every copy. The other side then stops using the array, and its disks
  *     are failed. A side is picked only if all nodes of the array have this setting
  */
-@Api
 public record PathPolicy(boolean leaves, Duration limit, boolean picksSide) {
 
   private static final Duration MAX_LIMIT = Duration.ofSeconds(10);

@@ -1,5 +1,6 @@
 package io.mirrorctl.node.cluster;
 
+import io.mirrorctl.core.env.Internal;
 import static com.google.common.base.Preconditions.checkArgument;
 
 import io.mirrorctl.core.env.Api;
@@ -45,7 +46,7 @@ public record ClusterConfig(
     Optional<String> fence,
     boolean reservations,
     Optional<String> arbiter,
-    PathPolicy paths,
+    @Internal PathPolicy paths,
     boolean unfenced) {
   private static final Pattern CLUSTER_NAME = Pattern.compile("[A-Za-z0-9][A-Za-z0-9._-]{0,63}");
 
@@ -69,6 +70,7 @@ public record ClusterConfig(
   }
 
   /** Creates a configuration that does not opt out of fencing. */
+  @Internal
   public ClusterConfig(
       String cluster,
       String node,
