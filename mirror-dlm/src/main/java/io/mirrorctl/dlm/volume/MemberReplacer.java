@@ -298,7 +298,7 @@ final class MemberReplacer {
       throws IOException {
     VolumeRecord before = ownership.record();
     VolumeRecord after = ownership.change(mutation);
-    Duration limit = replaceAfter.get().orElse(Volumes.DEFAULT_REPLACE_AFTER);
+    Duration limit = replaceAfter.get().orElse(VolumeLimits.DEFAULT_REPLACE_AFTER);
     for (Copy copy : before.files()) {
       if (copy.replaces().isPresent() && after.copy(copy.file()).isEmpty()) {
         VolumeFile old = copy.replaces().get();

@@ -47,10 +47,10 @@ public record SnapshotPolicy(Map<SchedulePeriod, Integer> counts) {
       var period = SchedulePeriod.valueOf(parts.group(1).toUpperCase(Locale.ROOT));
       Integer count = Ints.tryParse(parts.group(2));
       checkArgument(
-          count != null && count > 0 && count < SnapshotSchedules.MAX_SCHEDULED,
+          count != null && count > 0 && count < VolumeLimits.MAX_SCHEDULED,
           "the number in %s must be between 1 and %s; omit a rule that should keep nothing",
           rule,
-          SnapshotSchedules.MAX_SCHEDULED - 1);
+          VolumeLimits.MAX_SCHEDULED - 1);
       checkArgument(
           !counts.containsKey(period), "%s appears twice; give each rule once", period.word());
       counts.put(period, count);

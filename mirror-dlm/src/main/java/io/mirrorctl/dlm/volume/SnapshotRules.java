@@ -33,10 +33,10 @@ final class SnapshotRules {
               .formatted(id.label()));
     }
     if (all.stream().filter(one -> one.record().state() != State.DELETED).count()
-        >= Snapshots.MAX_SNAPSHOTS) {
+        >= VolumeLimits.MAX_SNAPSHOTS) {
       throw ArrayException.failed(
           "%s cannot be taken, because the limit of %d snapshots has been reached; delete a snapshot first"
-              .formatted(id.label(), Snapshots.MAX_SNAPSHOTS));
+              .formatted(id.label(), VolumeLimits.MAX_SNAPSHOTS));
     }
   }
 

@@ -18,8 +18,6 @@ import java.util.stream.Stream;
  * <p>Threading: any thread. The methods that throw {@link IOException} block.
  */
 public final class SnapshotSchedules {
-  /** The number of snapshots that all policies together may need. The rest is for manual ones. */
-  static final int MAX_SCHEDULED = Snapshots.MAX_SNAPSHOTS - 200;
 
   /** How long a snapshot may be due before its schedule counts as missed. */
   static final Duration MAX_DELAY = Duration.ofHours(2);
@@ -107,11 +105,15 @@ public final class SnapshotSchedules {
             .flatMap(one -> Stream.ofNullable(stored.get(one.uuid())))
             .mapToInt(one -> one.policy().maxSnapshots())
             .sum();
-    if (others + policy.maxSnapshots() > MAX_SCHEDULED) {
+    if (others + policy.maxSnapshots() > VolumeLimits.MAX_SCHEDULED) {
       throw ArrayException.failed(
           "the policy %s needs up to %d snapshots, and those of the other volumes need %d, but only %d of the %d snapshots can be scheduled ones; choose smaller numbers"
               .formatted(
-                  policy, policy.maxSnapshots(), others, MAX_SCHEDULED, Snapshots.MAX_SNAPSHOTS));
+                  policy,
+                  policy.maxSnapshots(),
+                  others,
+                  VolumeLimits.MAX_SCHEDULED,
+                  VolumeLimits.MAX_SNAPSHOTS));
     }
   }
 

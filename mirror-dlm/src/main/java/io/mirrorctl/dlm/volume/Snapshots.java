@@ -28,9 +28,6 @@ import java.util.stream.Stream;
 public final class Snapshots {
   private static final System.Logger LOG = Slf4jLoggerBridge.of(Snapshots.class);
 
-  /** The largest number of snapshots, of all volumes together. */
-  public static final int MAX_SNAPSHOTS = 2000;
-
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
 
   private final VolumeContext context;

@@ -9,7 +9,7 @@ import java.util.UUID;
 record VolumeContext(VolumeRecords records, PoolInventory pools, VolumeHost host, Env env) {
   /** Returns the number of bitmap slots of a new volume. */
   int slots() {
-    return host.cluster().isPresent() ? Volumes.MAX_NODES : 1;
+    return host.cluster().isPresent() ? VolumeLimits.MAX_NODES : 1;
   }
 
   /** Returns a volume's array, which must be running on this node. */

@@ -50,7 +50,7 @@ public final class VolumeCopies {
   public record Source(String volume, String name, String localHost) {}
 
   /** The outcome of a clone, with the faults that were found in the copies of the snapshot. */
-  public record Cloned(Volumes.Created volume, List<CopyFault> faults) {}
+  public record Cloned(CreatedVolume volume, List<CopyFault> faults) {}
 
   /** The receiver of a clone's progress. An exception cancels the clone. */
   @FunctionalInterface
@@ -113,7 +113,7 @@ public final class VolumeCopies {
               snapshot.copies().keySet(),
               dataBytesOf(snapshot),
               ownership -> fillClone(ownership, snapshot, progress));
-      Volumes.Created volume =
+      CreatedVolume volume =
           creator.create(
               fitted(request, original.sizeBytes(), original.sectorBytes()), content, dryRun);
       return new Cloned(volume, reader.faults());
@@ -134,7 +134,7 @@ public final class VolumeCopies {
    * @param dataBytes the most that the image has apart from zeroes, or 0 if that is unknown
    * @param image is read only after all checks have passed, and not in a dry run
    */
-  public Volumes.Created importImage(
+  public CreatedVolume importImage(
       VolumeRequest request, long imageBytes, long dataBytes, ImageSource image, boolean dryRun)
       throws IOException {
     int sectorBytes = request.sectorBytes() == 0 ? 512 : request.sectorBytes();

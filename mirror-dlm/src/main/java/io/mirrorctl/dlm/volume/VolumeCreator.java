@@ -58,22 +58,22 @@ final class VolumeCreator {
   }
 
   /** Implements {@link Volumes#create}. */
-  Volumes.Created create(VolumeRequest request, boolean dryRun) throws IOException {
+  CreatedVolume create(VolumeRequest request, boolean dryRun) throws IOException {
     return create(request, Optional.empty(), dryRun);
   }
 
   /** Creates a volume with data. An existing volume is refused, because its data may differ. */
-  Volumes.Created create(VolumeRequest request, VolumeContent content, boolean dryRun)
+  CreatedVolume create(VolumeRequest request, VolumeContent content, boolean dryRun)
       throws IOException {
     return create(request, Optional.of(content), dryRun);
   }
 
-  private Volumes.Created create(
+  private CreatedVolume create(
       VolumeRequest request, Optional<VolumeContent> content, boolean dryRun) throws IOException {
     long size = validate(request);
     while (true) {
       Optional<VolumeRecord> existing = records.latest().named(request.name());
-      Optional<Volumes.Created> created = Optional.empty();
+      Optional<CreatedVolume> created = Optional.empty();
       if (existing.isEmpty()) {
         awaitAbandonedFiles(request.name());
         created = createNew(request, size, content, dryRun);
@@ -120,7 +120,7 @@ final class VolumeCreator {
     return VolumeSizes.checked(request.sizeBytes());
   }
 
-  private Volumes.Created repeated(VolumeRequest request, long size, VolumeRecord record)
+  private CreatedVolume repeated(VolumeRequest request, long size, VolumeRecord record)
       throws ArrayException {
     List<String> labels = labelsOf(record);
     long members = record.files().stream().filter(copy -> copy.replaces().isEmpty()).count();
@@ -136,7 +136,7 @@ final class VolumeCreator {
                   record.sectorBytes(),
                   String.join(", ", labels)));
     }
-    return new Volumes.Created(record, true, labels);
+    return new CreatedVolume(record, true, labels);
   }
 
   private List<String> labelsOf(VolumeRecord record) {
@@ -145,7 +145,7 @@ final class VolumeCreator {
   }
 
   /** Creates a volume, or returns empty if another command has taken the name in the meantime. */
-  private Optional<Volumes.Created> createNew(
+  private Optional<CreatedVolume> createNew(
       VolumeRequest request, long size, Optional<VolumeContent> content, boolean dryRun)
       throws IOException {
     records.readDrainedPools();
@@ -179,7 +179,7 @@ final class VolumeCreator {
       if (planned.isPresent() && !dryRun) {
         planned = Optional.of(build(ownership, content));
       }
-      return planned.map(record -> new Volumes.Created(record, false, labelsOf(record)));
+      return planned.map(record -> new CreatedVolume(record, false, labelsOf(record)));
     } catch (IOException e) {
       try {
         var _ = deleter.awaitRemoval(uuid, CLEANUP_TIMEOUT);
@@ -255,10 +255,10 @@ final class VolumeCreator {
 
   /** Refuses a further volume if the limit has been reached. */
   static void checkLimit(String name, VolumeRecords.Snapshot current) throws ArrayException {
-    if (current.all().stream().filter(VolumeRecord::exists).count() >= Volumes.MAX_VOLUMES) {
+    if (current.all().stream().filter(VolumeRecord::exists).count() >= VolumeLimits.MAX_VOLUMES) {
       throw ArrayException.failed(
           "%s cannot be added, because the limit of %d volumes has been reached; delete a volume first"
-              .formatted(name, Volumes.MAX_VOLUMES));
+              .formatted(name, VolumeLimits.MAX_VOLUMES));
     }
   }
 

@@ -51,7 +51,7 @@ public interface VolumeHost {
 
   /**
    * Throws unless a volume may be added under this name: all nodes support volumes, they are at
-   * most {@link Volumes#MAX_NODES}, and no ordinary array has the name.
+   * most {@link VolumeLimits#MAX_NODES}, and no ordinary array has the name.
    */
   void checkNewVolume(String name) throws IOException;
 

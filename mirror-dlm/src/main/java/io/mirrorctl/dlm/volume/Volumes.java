@@ -22,20 +22,6 @@ import java.util.function.Supplier;
  * {@link ArrayException}. With {@code dryRun}, a command performs its checks and changes nothing.
  */
 public final class Volumes implements AutoCloseable {
-  /** The number of nodes that can run a volume, which is the number of its bitmap slots. */
-  public static final int MAX_NODES = 8;
-
-  public static final int MAX_VOLUMES = 50;
-
-  public static final Duration DEFAULT_REPLACE_AFTER = Duration.ofMinutes(30);
-
-  /**
-   * The outcome of a create.
-   *
-   * @param existed whether an earlier command had created the same volume
-   * @param pools the pool of each copy, as {@code HOST:POOL}
-   */
-  public record Created(VolumeRecord record, boolean existed, List<String> pools) {}
 
   private final VolumeRecords records;
   private final PoolInventory pools;
@@ -150,7 +136,7 @@ public final class Volumes implements AutoCloseable {
    * Places and creates a volume, which is ready when this method returns. If a volume with the same
    * name and parameters exists, this method returns that one.
    */
-  public Created create(VolumeRequest request, boolean dryRun) throws IOException {
+  public CreatedVolume create(VolumeRequest request, boolean dryRun) throws IOException {
     return creator.create(request, dryRun);
   }
 

@@ -42,12 +42,12 @@ class SnapshotRulesTest {
   void deletedSnapshotsCountNeitherForTheNameNorForTheLimit() throws ArrayException {
     var id = new SnapshotId("v", "s0", new UUID(3, 3));
     List<SnapshotInfo> all = new ArrayList<>(List.of(snapshot(0, State.DELETED)));
-    for (int number = 1; number < Snapshots.MAX_SNAPSHOTS; number++) {
+    for (int number = 1; number < VolumeLimits.MAX_SNAPSHOTS; number++) {
       all.add(snapshot(number, State.READY));
     }
     SnapshotRules.checkNew(id, all);
 
-    all.add(snapshot(Snapshots.MAX_SNAPSHOTS, State.CREATING));
+    all.add(snapshot(VolumeLimits.MAX_SNAPSHOTS, State.CREATING));
     assertThatThrownBy(() -> SnapshotRules.checkNew(id, all)).isInstanceOf(ArrayException.class);
   }
 

@@ -23,6 +23,7 @@ import io.mirrorctl.core.resync.SyncSpeed;
 import io.mirrorctl.dlm.simulation.SimulatedZooKeeper;
 import io.mirrorctl.dlm.simulation.SimulatedZooKeeperBackup;
 import io.mirrorctl.dlm.simulation.Simulation;
+import io.mirrorctl.dlm.volume.CreatedVolume;
 import io.mirrorctl.dlm.volume.VolumeFile;
 import io.mirrorctl.dlm.volume.VolumeRecord;
 import io.mirrorctl.dlm.volume.VolumeRecord.State;
@@ -32,7 +33,6 @@ import io.mirrorctl.dlm.volume.VolumeReport.StrayKind;
 import io.mirrorctl.dlm.volume.VolumeReport.Wait;
 import io.mirrorctl.dlm.volume.VolumeReport.WaitKind;
 import io.mirrorctl.dlm.volume.VolumeRequest;
-import io.mirrorctl.dlm.volume.Volumes;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import java.io.IOException;
@@ -508,9 +508,9 @@ public final class SimulatedVolumes {
   }
 
   /** Returns the command that creates a volume, in the given pools if there are any. */
-  public Command<Volumes.Created> creating(String name, String... labels) {
+  public Command<CreatedVolume> creating(String name, String... labels) {
     return node -> {
-      Volumes.Created created =
+      CreatedVolume created =
           node.volumes().create(new VolumeRequest(name, SIZE, 2, 0, List.of(labels), false), false);
       contents.putIfAbsent(created.record().uuid(), new TreeMap<>());
       latest.put(name, created.record().uuid());

@@ -7,11 +7,11 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.format.VolumeLayout;
+import io.mirrorctl.dlm.volume.VolumeLimits;
 import io.mirrorctl.dlm.volume.VolumeReport.StrayFile;
 import io.mirrorctl.dlm.volume.VolumeReport.StrayKind;
 import io.mirrorctl.dlm.volume.VolumeReport.WaitKind;
 import io.mirrorctl.dlm.volume.VolumeRequest;
-import io.mirrorctl.dlm.volume.Volumes;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
@@ -78,7 +78,7 @@ class VolumeCommandSimulationTest {
                 .pools())
         .containsExactly("h1:p1", "h1:p3");
     assertThat(world.hasRecords()).isFalse();
-    for (int volume = 0; volume < Volumes.MAX_VOLUMES; volume++) {
+    for (int volume = 0; volume < VolumeLimits.MAX_VOLUMES; volume++) {
       assertThat(world.call(world.anyNode(), world.creating("v" + volume)).pools())
           .containsExactly("h1:p1", "h1:p3");
     }
@@ -88,7 +88,7 @@ class VolumeCommandSimulationTest {
     assertThatThrownBy(() ->
             world.execute(node -> node.volumes().create(VolumeRequest.of("v7", 2 * SIZE), false)))
         .isInstanceOf(ArrayException.class);
-    assertThat(world.files()).hasSize(2 * Volumes.MAX_VOLUMES);
+    assertThat(world.files()).hasSize(2 * VolumeLimits.MAX_VOLUMES);
     world.delete("v7");
     var _ = world.create("more");
   }
@@ -114,7 +114,7 @@ class VolumeCommandSimulationTest {
     world
         .pools()
         .forEach(pool ->
-            pool.setCapacity(new VolumeLayout(SIZE, Volumes.MAX_NODES).fileBytes() * 3 / 2));
+            pool.setCapacity(new VolumeLayout(SIZE, VolumeLimits.MAX_NODES).fileBytes() * 3 / 2));
     var first = world.submit(world.node(1), world.creating("a"));
     world.run(Duration.ofMillis(world.simulation().random().nextInt(20)));
     var second = world.submit(world.node(2), world.creating("b"));

@@ -8,9 +8,9 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.copy.CopyFault;
 import io.mirrorctl.core.copy.SnapshotReader;
+import io.mirrorctl.dlm.volume.CreatedVolume;
 import io.mirrorctl.dlm.volume.VolumeCopies;
 import io.mirrorctl.dlm.volume.VolumeRequest;
-import io.mirrorctl.dlm.volume.Volumes;
 import io.mirrorctl.node.simulation.VolumeCrashSimulationTest.Fault;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -60,7 +60,7 @@ class VolumeCopySimulationTest {
     return new VolumeRequest(name, 0, 2, 0, List.of(pools), false);
   }
 
-  private static SimulatedVolumes.Command<Volumes.Created> importing(String name, String... pools) {
+  private static SimulatedVolumes.Command<CreatedVolume> importing(String name, String... pools) {
     return node ->
         node.volumes()
             .copies()
@@ -256,7 +256,7 @@ class VolumeCopySimulationTest {
     SimulatedVolumes world = withSnapshot(SimulatedVolumes.cluster(Seeds.first(), 2));
     world.setReplaceAfter(Optional.empty());
     world.pool("h2:p").setReachable(false);
-    Volumes.Created clone = world.call(world.anyNode(), cloning()).volume();
+    CreatedVolume clone = world.call(world.anyNode(), cloning()).volume();
     UUID array = clone.record().uuid();
     assertThat(clone.pools()).containsExactly("h1:p");
     world.await("it runs", () -> world.status("c").isPresent());

@@ -7,10 +7,10 @@ import io.mirrorctl.core.copy.SnapshotDifference;
 import io.mirrorctl.core.copy.SnapshotReader;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.SnapshotDescription;
+import io.mirrorctl.dlm.volume.CreatedVolume;
 import io.mirrorctl.dlm.volume.SnapshotChecker;
 import io.mirrorctl.dlm.volume.VolumeCopies;
 import io.mirrorctl.dlm.volume.VolumeRequest;
-import io.mirrorctl.dlm.volume.Volumes;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.CheckedSnapshot;
@@ -81,7 +81,7 @@ public final class CopyCommands {
     };
   }
 
-  private static String describe(Volumes.Created plan, VolumeCopy.Target target) {
+  private static String describe(CreatedVolume plan, VolumeCopy.Target target) {
     return VolumeCommands.describe(plan)
         + (plan.pools().size() < target.members() ? ", and would start degraded" : "");
   }
@@ -120,7 +120,7 @@ public final class CopyCommands {
     return results.stream().map(SnapshotDetails::checked).toList();
   }
 
-  private Volumes.Created importImage(
+  private CreatedVolume importImage(
       VolumeCopy.Import request, ControlServer.Listener client, boolean dryRun) throws IOException {
     ImageSource image =
         sink -> {
@@ -132,7 +132,7 @@ public final class CopyCommands {
   }
 
   private VolumeCopy.Filled start(
-      Volumes.Created volume, VolumeCopy.Target target, List<String> faults)
+      CreatedVolume volume, VolumeCopy.Target target, List<String> faults)
       throws IOException, InterruptedException {
     return new VolumeCopy.Filled(
         volumes.start(volume), target.members() - volume.pools().size(), faults);

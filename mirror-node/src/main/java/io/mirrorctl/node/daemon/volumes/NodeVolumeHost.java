@@ -17,8 +17,8 @@ import io.mirrorctl.dlm.volume.KnownPool;
 import io.mirrorctl.dlm.volume.RunningVolume;
 import io.mirrorctl.dlm.volume.VolumeFile;
 import io.mirrorctl.dlm.volume.VolumeHost;
+import io.mirrorctl.dlm.volume.VolumeLimits;
 import io.mirrorctl.dlm.volume.VolumeRecord;
-import io.mirrorctl.dlm.volume.Volumes;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
@@ -176,10 +176,10 @@ final class NodeVolumeHost implements VolumeHost {
     Set<String> nodes = new HashSet<>();
     cluster.members().nodes().forEach(node -> nodes.add(node.name()));
     cluster.offlineNodes().forEach(node -> nodes.add(node.name()));
-    if (nodes.size() > Volumes.MAX_NODES) {
+    if (nodes.size() > VolumeLimits.MAX_NODES) {
       throw ArrayException.failed(
           "the cluster has %d nodes, but every node runs every volume, and a volume supports at most %d; use an array on disks, or remove a node that is gone with mirrorctl eject"
-              .formatted(nodes.size(), Volumes.MAX_NODES));
+              .formatted(nodes.size(), VolumeLimits.MAX_NODES));
     }
   }
 

@@ -3,6 +3,7 @@ package io.mirrorctl.node.daemon.volumes;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.reconcile.ArrayState;
+import io.mirrorctl.dlm.volume.CreatedVolume;
 import io.mirrorctl.dlm.volume.VolumeCopies;
 import io.mirrorctl.dlm.volume.VolumeFile;
 import io.mirrorctl.dlm.volume.VolumeRecord;
@@ -115,7 +116,7 @@ public final class VolumeCommands {
   }
 
   /** Waits until a volume that has just been created runs on this node. */
-  VolumeChange.Created start(Volumes.Created created) throws IOException, InterruptedException {
+  VolumeChange.Created start(CreatedVolume created) throws IOException, InterruptedException {
     VolumeRecord volume = created.record();
     try {
       declarations.reload();
@@ -178,7 +179,7 @@ public final class VolumeCommands {
         request.coherent());
   }
 
-  static String describe(Volumes.Created plan) {
+  static String describe(CreatedVolume plan) {
     VolumeRecord volume = plan.record();
     return (plan.existed()
             ? "the volume %s already exists, with %s and %d-byte sectors in %s"
