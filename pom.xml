@@ -18,6 +18,7 @@
   <modules>
     <module>mirror-core</module>
     <module>mirror-dlm</module>
+    <module>mirror-volumes</module>
     <module>mirror-simulation</module>
     <module>mirror-protocols</module>
     <module>mirror-node</module>
@@ -120,6 +121,11 @@
       <dependency>
         <groupId>io.mirrorctl</groupId>
         <artifactId>mirror-dlm</artifactId>
+        <version>${project.version}</version>
+      </dependency>
+      <dependency>
+        <groupId>io.mirrorctl</groupId>
+        <artifactId>mirror-volumes</artifactId>
         <version>${project.version}</version>
       </dependency>
       <dependency>

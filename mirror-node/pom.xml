@@ -36,6 +36,10 @@
     </dependency>
     <dependency>
       <groupId>io.mirrorctl</groupId>
+      <artifactId>mirror-volumes</artifactId>
+    </dependency>
+    <dependency>
+      <groupId>io.mirrorctl</groupId>
       <artifactId>mirror-protocols</artifactId>
     </dependency>
     <dependency>

@@ -30,6 +30,11 @@
       </dependency>
       <dependency>
         <groupId>io.mirrorctl</groupId>
+        <artifactId>mirror-volumes</artifactId>
+        <version>${project.version}</version>
+      </dependency>
+      <dependency>
+        <groupId>io.mirrorctl</groupId>
         <artifactId>mirror-protocols</artifactId>
         <version>${project.version}</version>
       </dependency>

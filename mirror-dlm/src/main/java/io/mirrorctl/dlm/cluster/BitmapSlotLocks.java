@@ -41,7 +41,7 @@ final class BitmapSlotLocks implements ArrayTokenLock.ActivePeerSource {
    * @param blocks the value blocks of the occupied slots
    * @param unknown the slots of dead nodes, whose resync windows are unknown
    */
-  record Snapshot(Map<Integer, BitmapSlotLockValueBlock> blocks, Set<Integer> unknown) {
+  public record Snapshot(Map<Integer, BitmapSlotLockValueBlock> blocks, Set<Integer> unknown) {
     /** Returns the slots of the nodes that have the array in use. */
     Set<Integer> active() {
       var active = new TreeSet<Integer>();

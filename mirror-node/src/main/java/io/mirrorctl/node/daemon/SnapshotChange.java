@@ -5,7 +5,7 @@ import static java.util.Objects.requireNonNull;
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
 import com.fasterxml.jackson.annotation.JsonTypeName;
 import io.mirrorctl.core.env.Api;
-import io.mirrorctl.dlm.volume.SnapshotPolicy;
+import io.mirrorctl.volume.state.SnapshotPolicy;
 import java.util.List;
 import java.util.UUID;
 

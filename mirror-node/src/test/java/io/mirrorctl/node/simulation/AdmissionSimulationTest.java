@@ -5,8 +5,8 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.array.ArrayException;
-import io.mirrorctl.dlm.volume.VolumeCopies;
-import io.mirrorctl.dlm.volume.VolumeRequest;
+import io.mirrorctl.volume.restore.VolumeCopies;
+import io.mirrorctl.volume.state.VolumeRequest;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;

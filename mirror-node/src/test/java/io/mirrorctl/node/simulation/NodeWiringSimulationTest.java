@@ -3,9 +3,9 @@ package io.mirrorctl.node.simulation;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.Seeds;
-import io.mirrorctl.dlm.volume.VolumeReport.StrayKind;
 import io.mirrorctl.planted.PlantedBug;
 import io.mirrorctl.planted.PlantsBugs;
+import io.mirrorctl.volume.state.VolumeReport.StrayKind;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.ArrayList;

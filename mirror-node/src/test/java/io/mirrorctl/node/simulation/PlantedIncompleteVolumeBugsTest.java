@@ -18,7 +18,7 @@ class PlantedIncompleteVolumeBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "incomplete-snapshot: a flagged volume gets a snapshot",
-                "dlm/volume/SnapshotRules",
+                "volume/snapshot/SnapshotRules",
                 "array.incomplete().checkClear(\"get a new snapshot\");",
                 ""),
             "simulation.IncompleteFlagSimulationTest#aFlaggedVolumeHealsButDoesNotChange",

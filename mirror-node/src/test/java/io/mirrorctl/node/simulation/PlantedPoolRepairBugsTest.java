@@ -18,7 +18,7 @@ class PlantedPoolRepairBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "pool-endless-retries: a copy that keeps failing is always re-added",
-                "dlm/volume/MemberRetries",
+                "volume/replacement/MemberRetries",
                 "past.count() < MAX_RETRIES",
                 "true"),
             "aCopyThatKeepsFailingStaysOut",
@@ -26,7 +26,7 @@ class PlantedPoolRepairBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "pool-swap-waits: a copy in a replaced pool is expected to return",
-                "dlm/volume/ReplacementRules",
+                "volume/replacement/ReplacementRules",
                 "isReplaced.test(file.pool())",
                 "false"),
             "aNewDiskReplacesACopyThatWasLeftOut",
@@ -34,7 +34,7 @@ class PlantedPoolRepairBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "pool-swap-erases: the files of a replaced disk are removed when it returns",
-                "dlm/volume/VolumeReconciler",
+                "volume/VolumeReconciler",
                 "|| hasLeftWithItsPool(entry, record)",
                 ""),
             "aNewDiskGetsTheCopiesAndTheOldOneIsNotErased",

@@ -18,7 +18,7 @@ class PlantedRepairSpaceBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "space-unchecked-start: a rebuild starts where its data does not fit",
-                "dlm/volume/CopyAdmission",
+                "volume/space/CopyAdmission",
                 "dataBytes <= room",
                 "true"),
             "aRebuildStartsOnlyWhereItsDataFits",
@@ -26,7 +26,7 @@ class PlantedRepairSpaceBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "space-concurrent-rebuilds: two rebuilds count on the same room",
-                "dlm/volume/CopyAdmission",
+                "volume/space/CopyAdmission",
                 ": missingBytes(record, file, pools)",
                 ": 0"),
             "concurrentRebuildsDoNotCountOnTheSameRoom",
@@ -34,7 +34,7 @@ class PlantedRepairSpaceBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "space-concurrent-imports: an import does not reserve its room",
-                "dlm/volume/VolumeCreator",
+                "volume/lifecycle/VolumeCreator",
                 "fill.bytes() > 0",
                 "false"),
             "anImportReservesItsRoomOnAllNodes",
@@ -42,7 +42,7 @@ class PlantedRepairSpaceBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "space-backed-pool: a pool that backs its promises stops its rebuild",
-                "dlm/volume/CopyMeter",
+                "volume/space/CopyMeter",
                 "status.space().backsPromises(status.files(), 0)",
                 "false"),
             "aPoolThatBacksItsPromisesTakesItsRebuildAboveTheLimits",
@@ -58,7 +58,7 @@ class PlantedRepairSpaceBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "space-not-returned: a rebuild that has given way keeps its file",
-                "dlm/volume/ReplacementRules",
+                "volume/replacement/ReplacementRules",
                 "isWorthResuming.test(record, fresh)",
                 "true"),
             "aRebuildGivesWayAndResumes",
@@ -66,7 +66,7 @@ class PlantedRepairSpaceBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "space-endless-attempts: a copy that outgrows its source is repeated for ever",
-                "dlm/volume/CopyAdmission",
+                "volume/space/CopyAdmission",
                 "bytes -> bytes > 0",
                 "bytes -> false"),
             "aCopyThatOutgrowsItsSourceIsNotRepeated",
@@ -82,7 +82,7 @@ class PlantedRepairSpaceBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "space-rewritten-blocks: a catch-up rewrites blocks that snapshots may share",
-                "dlm/volume/VolumeSyncSpace",
+                "volume/space/VolumeSyncSpace",
                 "status.reflinks()",
                 "false"),
             "aSmallCatchUpInAFullPoolWritesOnlyWhatDiffers",
@@ -90,7 +90,7 @@ class PlantedRepairSpaceBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "space-unchecked-re-add: a member returns without room for what it has missed",
-                "dlm/volume/VolumeSyncSpace",
+                "volume/space/VolumeSyncSpace",
                 "missing + others",
                 "0"),
             "aReturningMemberWaitsForRoomAndKeepsItsData",
@@ -98,7 +98,7 @@ class PlantedRepairSpaceBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "space-unchecked-clone: a clone is copied to a pool without room for it",
-                "dlm/volume/VolumeCopies",
+                "volume/restore/VolumeCopies",
                 "snapshot.reader().dataBytes()",
                 "0"),
             "anImportOrACopyingCloneIsRefusedUnlessItsDataFits",
@@ -106,7 +106,7 @@ class PlantedRepairSpaceBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "space-unmetered-import: an import continues until its pool is full",
-                "dlm/volume/VolumeCopies",
+                "volume/restore/VolumeCopies",
                 "refusal.isPresent()",
                 "false"),
             "anImportOfUnknownSizeEndsBeforeItFillsThePool",

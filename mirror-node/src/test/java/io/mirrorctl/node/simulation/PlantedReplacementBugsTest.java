@@ -26,7 +26,7 @@ class PlantedReplacementBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "volume-stranded: a new file that a power failure has left faulty is never given up",
-                "dlm/volume/ReplacementRules",
+                "volume/replacement/ReplacementRules",
                 "&& !isStranded(file)",
                 ""),
             "anAnnouncedReplacementResumesAfterAPowerFailure",
@@ -34,7 +34,7 @@ class PlantedReplacementBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "volume-leftover: only the maintainer releases a replaced file",
-                "dlm/volume/VolumeReconciler",
+                "volume/VolumeReconciler",
                 "!replacer.leftovers(record, members.get()).isEmpty()",
                 "false"),
             "aNodeThatReturnsDuringAReplacementReleasesTheOldFile",
@@ -42,7 +42,7 @@ class PlantedReplacementBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "volume-uncertain-kept: uncertain sectors keep every replaced file",
-                "dlm/volume/ReplacedFileRule",
+                "volume/replacement/ReplacedFileRule",
                 "!findings.differing().isEmpty()",
                 "!findings.uncertain().isEmpty()"),
             "uncertainSectorsKeepNeitherALostNorAnIdenticalFile",
@@ -50,7 +50,7 @@ class PlantedReplacementBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "volume-uncertain-removed: a file with another version of uncertain sectors is removed",
-                "dlm/volume/ReplacedFileRule",
+                "volume/replacement/ReplacedFileRule",
                 "replaced.wasMoved()",
                 "false"),
             "aMovedFileWithAnotherVersionOfUncertainSectorsIsKept",
@@ -58,7 +58,7 @@ class PlantedReplacementBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "volume-moved-peer: a lost file is kept because its peer has moved",
-                "dlm/volume/Departures",
+                "volume/state/Departures",
                 "entry.failure().before() >= events",
                 "false"),
             "aFileThatIsLostWhileItsPeerMovesIsRemoved",
@@ -66,7 +66,7 @@ class PlantedReplacementBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "volume-own-pool: a member that cannot be re-added blocks the only suitable pool",
-                "dlm/volume/Placement",
+                "volume/space/Placement",
                 "&& !isSpent",
                 ""),
             "aMemberThatCannotBeReAddedIsReplacedInItsOwnPool",
@@ -82,7 +82,7 @@ class PlantedReplacementBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "volume-refused-removed: a file is removed although the re-add found it changed",
-                "dlm/volume/Departures",
+                "volume/state/Departures",
                 "entry.wasFoundChanged()",
                 "false"),
             "aFileThatWasRestoredFromABackupIsKept",
@@ -90,7 +90,7 @@ class PlantedReplacementBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "volume-moved-twice: a second move hides that the first one has finished",
-                "dlm/volume/ReplacementRules",
+                "volume/replacement/ReplacementRules",
                 "|| hasFinished(record, file)",
                 "|| members.isInSync(file)"),
             "aCopyThatMovesTwiceInQuickSuccessionLeavesNoFile",
@@ -98,7 +98,7 @@ class PlantedReplacementBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "volume-revived-move: a move that a takeover revives leaves its old file",
-                "dlm/volume/ReplacementRules",
+                "volume/replacement/ReplacementRules",
                 "members.isMoved(file, revived)",
                 "false"),
             "aMoveThatATakeoverRevivesLeavesNoFile",
@@ -122,7 +122,7 @@ class PlantedReplacementBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "volume-merely-old: a file is kept because its peers were replaced too",
-                "dlm/volume/ReplacedFileRule",
+                "volume/replacement/ReplacedFileRule",
                 "companions.containsAll(peers)",
                 "true"),
             "aFileIsRemovedAfterBothMembersWereReplacedInTurn",
@@ -130,7 +130,7 @@ class PlantedReplacementBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "volume-separate-array: replaced files are removed although they formed an array",
-                "dlm/volume/ReplacedFileRule",
+                "volume/replacement/ReplacedFileRule",
                 "companions.containsAll(peers)",
                 "false"),
             "replacedFilesThatWereLastUsedTogetherAreKept",
@@ -138,7 +138,7 @@ class PlantedReplacementBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "volume-used-elsewhere: a file is removed although it was used with another disk",
-                "dlm/volume/TrashCollector",
+                "volume/replacement/TrashCollector",
                 "!rule.isMerelyOld(",
                 "false && !rule.isMerelyOld("),
             "aFileThatWasUsedElsewhereWithAnotherDiskIsKept",
@@ -146,7 +146,7 @@ class PlantedReplacementBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "volume-erased-superblock: a file without a superblock counts as blank",
-                "dlm/volume/ReplacedFile",
+                "volume/replacement/ReplacedFile",
                 "!extent.zero()",
                 "false"),
             "aCopyWhoseSuperblockWasErasedIsNotMistakenForAFailedAttempt",
@@ -154,7 +154,7 @@ class PlantedReplacementBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "volume-failed-attempts: the files of failed attempts stay while the volume is degraded",
-                "dlm/volume/ReplacedFileRule",
+                "volume/replacement/ReplacedFileRule",
                 "degraded() && !replaced.unfinished()",
                 "degraded()"),
             "failedAttemptsDoNotUseUpTheOnlySuitablePool",
@@ -162,7 +162,7 @@ class PlantedReplacementBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "volume-endless-join: a new file that cannot be added is tried for ever",
-                "dlm/volume/MemberReplacer",
+                "volume/replacement/MemberReplacer",
                 "rules.withoutAttempt(record, file)",
                 "record"),
             "aPoolWhoseNewFilesFailIsPassedOver",
@@ -170,7 +170,7 @@ class PlantedReplacementBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "volume-forgotten-cause: a member is not replaced again once the array has been complete",
-                "dlm/volume/ReplacementRules",
+                "volume/replacement/ReplacementRules",
                 "!copy.excluded() && lacksCause(copy.file())",
                 "false"),
             "aNewCopyThatIsLostBeforeItsRecordIsUpdatedIsReplaced",
@@ -178,7 +178,7 @@ class PlantedReplacementBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "volume-displaced: a lost member stays after another one has returned to its role",
-                "dlm/volume/ReplacementRules",
+                "volume/replacement/ReplacementRules",
                 "!members.isInUse(successor)",
                 "true"),
             "aMemberThatReturnsToTheRoleOfAnotherLostOneLeavesNoFile",
@@ -186,7 +186,7 @@ class PlantedReplacementBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "volume-forgotten-peers: an interrupted re-add erases the peers of a departure",
-                "dlm/volume/Departures",
+                "volume/state/Departures",
                 "left -> !hasReturnedAfter(left, failures)",
                 "left -> false"),
             "aFileIsRemovedAfterItsPeerHasMovedAndItsReAddWasInterrupted",

@@ -18,7 +18,7 @@ class PlantedRollbackBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "rollback-no-flag: a rollback writes without marking the volume",
-                "dlm/volume/RollbackSteps",
+                "volume/restore/RollbackSteps",
                 "array.incomplete().set();",
                 ""),
             "anInterruptedRollbackServesNobodyUntilItIsUndone",
@@ -54,7 +54,7 @@ class PlantedRollbackBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "rollback-race: two nodes roll a volume back concurrently",
-                "dlm/volume/VolumeRecords",
+                "volume/state/VolumeRecords",
                 "isOwnedElsewhere(now) ? now :",
                 ""),
             "twoRollbacksRunOneAfterTheOther",
@@ -62,7 +62,7 @@ class PlantedRollbackBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "rollback-unverified: a rollback writes before it has verified its target",
-                "dlm/volume/RollbackSteps",
+                "volume/restore/RollbackSteps",
                 "source.transferChanges(array, changes);",
                 "changes.progress(0);"),
             "aCorruptTargetChangesNothing",
@@ -70,7 +70,7 @@ class PlantedRollbackBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "rollback-space: a rollback starts in a full pool",
-                "dlm/volume/RollbackRules",
+                "volume/restore/RollbackRules",
                 "needed > Math.max(0, room)",
                 "false"),
             "aLackOfSpaceChangesNothing",
@@ -78,7 +78,7 @@ class PlantedRollbackBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "rollback-namesake: the snapshot of another volume is restored",
-                "dlm/volume/RollbackRules",
+                "volume/restore/RollbackRules",
                 "!target.array().equals(volume.uuid())",
                 "false"),
             "theSnapshotOfANamesakeIsRefused",
@@ -86,7 +86,7 @@ class PlantedRollbackBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "rollback-atomic: a volume with a journal is rolled back",
-                "dlm/volume/RollbackRules",
+                "volume/restore/RollbackRules",
                 "array.redo().isReserved()",
                 "false"),
             "aVolumeWithAtomicWritesIsRefused",
@@ -126,7 +126,7 @@ class PlantedRollbackBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "rollback-resync: the comparison does not wait for the takeover and its resync",
-                "dlm/volume/RollbackSteps",
+                "volume/restore/RollbackSteps",
                 "EnumSet.allOf(",
                 "EnumSet.noneOf("),
             "aRepeatedRollbackWaitsForTheTakeoverAndItsResync",
@@ -134,7 +134,7 @@ class PlantedRollbackBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "rollback-lost-writes: the flag is cleared after an outage without writing again",
-                "dlm/volume/RollbackSteps",
+                "volume/restore/RollbackSteps",
                 "source.reopen();",
                 "array.incomplete().clear(); if (attempt > 1) { return; }"),
             "writesThatAnOutageHasLostAreRepeated",
@@ -142,7 +142,7 @@ class PlantedRollbackBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "rollback-resumed: a node resumes the rollback that a restored record names",
-                "dlm/volume/Rollbacks",
+                "volume/restore/Rollbacks",
                 "unfinished = found;",
                 "for (VolumeRecord v : context.records().cached().all()) { if (context.records().readRollback(v.uuid()).isPresent() && !context.records().isBusy(v)) { try { run(new VolumeCopies.Source(\"v\", \"old\", \"\"), true, (_, _) -> () -> {}, (_, _, _) -> {}); } catch (InterruptedException e) { return; } } }"),
             "aRestoredRecordResumesNothing",

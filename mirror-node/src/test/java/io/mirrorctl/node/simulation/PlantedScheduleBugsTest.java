@@ -13,14 +13,13 @@ import org.junit.jupiter.params.provider.MethodSource;
 @PlantsBugs
 @ExtendWith(SuppressLogging.class)
 class PlantedScheduleBugsTest {
-  private static final String VOLUME = "dlm/volume/";
 
   static Stream<Arguments> bugs() {
     return Stream.of(
         Arguments.of(
             PlantedBug.of(
                 "schedule-by-name: a name makes a snapshot count as scheduled",
-                VOLUME + "ScheduleRules",
+                "volume/snapshot/ScheduleRules",
                 "SnapshotId.isScheduled(record.uuid())",
                 "record.name().startsWith(\"auto-\")"),
             "manualSnapshotsAndThoseOfAnEarlierVolumeSurvive",
@@ -28,7 +27,7 @@ class PlantedScheduleBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "schedule-namesake: the snapshots of an earlier volume of the name are pruned",
-                VOLUME + "ScheduleRules",
+                "volume/snapshot/ScheduleRules",
                 "record.array().equals(array)",
                 "true"),
             "manualSnapshotsAndThoseOfAnEarlierVolumeSurvive",
@@ -36,7 +35,7 @@ class PlantedScheduleBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "schedule-evict: snapshots are pruned although the new one was refused",
-                VOLUME + "SnapshotScheduler",
+                "volume/snapshot/SnapshotScheduler",
                 "!take(volume, name.get())",
                 "(take(volume, name.get()) && false)"),
             "aRefusedSnapshotEvictsNothingAndIsReported",
@@ -44,7 +43,7 @@ class PlantedScheduleBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "schedule-unlimited: all expired snapshots are pruned together",
-                VOLUME + "SnapshotScheduler",
+                "volume/snapshot/SnapshotScheduler",
                 "MAX_DELETIONS = 4",
                 "MAX_DELETIONS = 400"),
             "aRefusedSnapshotEvictsNothingAndIsReported",
@@ -52,7 +51,7 @@ class PlantedScheduleBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "schedule-open: an open snapshot is pruned",
-                VOLUME + "Snapshots",
+                "volume/snapshot/Snapshots",
                 "pool.images().isInUse(id)",
                 "false"),
             "anOpenSnapshotIsKeptAndDelaysNoOther",
@@ -60,7 +59,7 @@ class PlantedScheduleBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "schedule-future: a future-dated snapshot displaces another",
-                VOLUME + "ScheduleRules",
+                "volume/snapshot/ScheduleRules",
                 "!one.record().time().isAfter(now)",
                 "true"),
             "clocksThatJumpByAYearExpireOneSnapshotAtMost",
@@ -68,7 +67,7 @@ class PlantedScheduleBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "schedule-unavailable: an unavailable snapshot is pruned",
-                VOLUME + "ScheduleRules",
+                "volume/snapshot/ScheduleRules",
                 "isReadable(one) || isLost(one)",
                 "true"),
             "anUnavailableSnapshotIsKept",
@@ -76,7 +75,7 @@ class PlantedScheduleBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "schedule-lost: a lost snapshot displaces a readable one",
-                VOLUME + "ScheduleRules",
+                "volume/snapshot/ScheduleRules",
                 ".filter(ScheduleRules::isReadable)",
                 ""),
             "aLostSnapshotDisplacesNoReadableOne",
@@ -84,7 +83,7 @@ class PlantedScheduleBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "schedule-incomplete: pruning continues during an incomplete rollback",
-                VOLUME + "SnapshotScheduler",
+                "volume/snapshot/SnapshotScheduler",
                 "!running.array().incomplete().isSet()",
                 "true"),
             "anIncompleteRollbackStopsTheSchedule",
@@ -92,11 +91,11 @@ class PlantedScheduleBugsTest {
         Arguments.of(
             PlantedBug.of(
                     "schedule-off: a policy that is off keeps nothing",
-                    VOLUME + "SnapshotScheduler",
+                    "volume/snapshot/SnapshotScheduler",
                     "!policy.isOff()",
                     "true")
                 .with(
-                    VOLUME + "ScheduleRules",
+                    "volume/snapshot/ScheduleRules",
                     "boolean isDue() {",
                     "boolean isDue() { if (policy.isOff()) { return false; }"),
             "aScheduleThatIsTurnedOffDeletesNothing",
@@ -104,7 +103,7 @@ class PlantedScheduleBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "schedule-duplicate: a period gets a second snapshot",
-                VOLUME + "ScheduleRules",
+                "volume/snapshot/ScheduleRules",
                 "policy.nextPeriod(one.record().time()).equals(end)",
                 "false"),
             "aPeriodGetsOneSnapshot",

@@ -13,7 +13,6 @@ import org.junit.jupiter.params.provider.MethodSource;
 @PlantsBugs
 @ExtendWith(SuppressLogging.class)
 class PlantedSnapshotBugsTest {
-  private static final String VOLUME = "dlm/volume/";
   private static final String HOLD = "core/array/internal/peer/LocalSnapshotHold";
   private static final String COMPARISON =
       "all.stream().map(ImageProgress::digest).distinct().count() > 1";
@@ -26,7 +25,7 @@ class PlantedSnapshotBugsTest {
                     HOLD,
                     "cluster.whilePeersHold(() -> onThisNode(task))",
                     "onThisNode(task)")
-                .with(VOLUME + "SnapshotTaker", COMPARISON, "false"),
+                .with("volume/snapshot/SnapshotTaker", COMPARISON, "false"),
             "snapshotsAreConsistentWhileTwoNodesWrite",
             "the copies are identical"),
         Arguments.of(
@@ -39,13 +38,13 @@ class PlantedSnapshotBugsTest {
                     "core/pool/PreservingDevice",
                     "change(snapshot, offset, length, () -> file.writeZeroes(offset, length, options));",
                     "file.writeZeroes(offset, length, options);")
-                .with(VOLUME + "SnapshotTaker", COMPARISON, "false"),
+                .with("volume/snapshot/SnapshotTaker", COMPARISON, "false"),
             "snapshotsAreConsistentWhileTwoNodesWrite",
             "the image is not one point in time"),
         Arguments.of(
             PlantedBug.of(
                 "snapshot-unacknowledged: a copy counts although its pool did not acknowledge the activation",
-                VOLUME + "SnapshotTaker",
+                "volume/snapshot/SnapshotTaker",
                 "if (!reply.isDone()) {",
                 "if (!reply.isDone()) { return; } if (!reply.isDone()) {"),
             "anActivationCountsOnlyIfItWasAcknowledgedDuringTheHold",
@@ -78,7 +77,7 @@ class PlantedSnapshotBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "snapshot-rebuilding: a member that is being rebuilt gets a copy",
-                VOLUME + "SnapshotRules",
+                "volume/snapshot/SnapshotRules",
                 "members.isInSync(file)",
                 "members.isInUse(file)"),
             "onlyInSyncMembersGetACopy",
@@ -86,7 +85,7 @@ class PlantedSnapshotBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "snapshot-hung-pool: writes wait for a pool that does not respond to the activation",
-                VOLUME + "SnapshotTaker",
+                "volume/snapshot/SnapshotTaker",
                 "ACTIVATION_TIMEOUT = Duration.ofSeconds(2)",
                 "ACTIVATION_TIMEOUT = Duration.ofSeconds(60)"),
             "aLateActivationFailsTheSnapshotAndReleasesTheWrites",
@@ -94,11 +93,11 @@ class PlantedSnapshotBugsTest {
         Arguments.of(
             PlantedBug.of(
                     "snapshot-restored-creating: the cleanup of an interrupted snapshot removes finished images",
-                    VOLUME + "SnapshotCleaner",
+                    "volume/snapshot/SnapshotCleaner",
                     "finished.add(holder);",
                     "")
                 .with(
-                    VOLUME + "SnapshotCleaner",
+                    "volume/snapshot/SnapshotCleaner",
                     "pool.images().abandon(id)",
                     "pool.images().remove(id)"),
             "aSnapshotThatIsRestoredAsCreatingKeepsItsImages",
@@ -106,7 +105,7 @@ class PlantedSnapshotBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "snapshot-delete-read: a snapshot is deleted while it is being read",
-                VOLUME + "Snapshots",
+                "volume/snapshot/Snapshots",
                 "pool.images().isInUse(id)",
                 "false"),
             "deleteRefusesWhileAnImageIsRead",
@@ -114,7 +113,7 @@ class PlantedSnapshotBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "snapshot-damaged: a volume with damaged sectors gets a snapshot",
-                VOLUME + "SnapshotRules",
+                "volume/snapshot/SnapshotRules",
                 "!damage.damaged().isEmpty()",
                 "false"),
             "aVolumeWithDamagedSectorsIsRefused",
@@ -122,7 +121,7 @@ class PlantedSnapshotBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "snapshot-grow: a volume grows while its snapshot is being taken",
-                VOLUME + "Snapshots",
+                "volume/snapshot/Snapshots",
                 "one.array().equals(array)",
                 "false"),
             "growAndDeleteWaitForASnapshot",

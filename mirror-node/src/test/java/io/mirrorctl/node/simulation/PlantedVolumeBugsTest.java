@@ -13,7 +13,6 @@ import org.junit.jupiter.params.provider.MethodSource;
 @PlantsBugs
 @ExtendWith(SuppressLogging.class)
 class PlantedVolumeBugsTest {
-  private static final String VOLUME = "dlm/volume/";
   private static final String RECOVERY = "VolumeRecoverySimulationTest#";
   private static final String REPLACEMENT = "VolumeReplacementSimulationTest#";
   private static final String NEEDED_FILE = "a needed file was removed";
@@ -23,7 +22,7 @@ class PlantedVolumeBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "volume-trash-name: a trash entry matches every file with the volume's name",
-                VOLUME + "TrashCollector",
+                "volume/replacement/TrashCollector",
                 "pool -> pool.remove(file.fileName())",
                 "pool -> { for (var one : pool.list()) { if (one.name().volume().equals(file.fileName().volume())) pool.remove(one.name()); } }"),
             RECOVERY + "deletingTheOldVolumeOfAReusedNameKeepsTheNewOne",
@@ -31,20 +30,23 @@ class PlantedVolumeBugsTest {
         Arguments.of(
             PlantedBug.of(
                     "volume-abandoned-final: an abandoned create discards files with final names",
-                    VOLUME + "VolumeCreator",
+                    "volume/lifecycle/VolumeCreator",
                     "record.memberFiles().stream().anyMatch(present::contains)",
                     "present.size() < 0")
-                .with(VOLUME + "VolumeCreator", "new Trash(file.asTemporary(),", "new Trash(file,"),
+                .with(
+                    "volume/lifecycle/VolumeCreator",
+                    "new Trash(file.asTemporary(),",
+                    "new Trash(file,"),
             RECOVERY + "aUsedVolumeThatIsRestoredAsCreatingKeepsItsFiles",
             NEEDED_FILE),
         Arguments.of(
             PlantedBug.of(
                     "volume-replaced-degraded: a replaced file is removed whatever state its array is in",
-                    VOLUME + "TrashCollector",
+                    "volume/replacement/TrashCollector",
                     "return reason == Reason.DELETED ||",
                     "return reason == Reason.REPLACED || reason == Reason.DELETED ||")
                 .with(
-                    VOLUME + "VolumeReconciler",
+                    "volume/VolumeReconciler",
                     "entry.reason() == Reason.REPLACED && pools.listed(file).isPresent()",
                     "false"),
             REPLACEMENT + "aReplacedFileIsKeptWhileTheCurrentCopiesAreLost",
@@ -52,7 +54,7 @@ class PlantedVolumeBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "volume-replaced-damaged: a replaced file is removed although the array has damaged sectors",
-                VOLUME + "ReplacedFileRule",
+                "volume/replacement/ReplacedFileRule",
                 "if (mayLackData())",
                 "if (false)"),
             REPLACEMENT + "aReplacedFileIsKeptIfBothCurrentCopiesAreDamaged",
@@ -60,18 +62,21 @@ class PlantedVolumeBugsTest {
         Arguments.of(
             PlantedBug.of(
                     "volume-replaced-diverged: a replaced file is removed although it was used alone",
-                    VOLUME + "ReplacedFileRule",
+                    "volume/replacement/ReplacedFileRule",
                     "if (mayHaveDiverged(array.status()))",
                     "if (false)")
-                .with(VOLUME + "ReplacedFileRule", "companions.containsAll(peers)", "false")
                 .with(
-                    VOLUME + "TrashCollector", "!rule.isMerelyOld(", "false && !rule.isMerelyOld("),
+                    "volume/replacement/ReplacedFileRule", "companions.containsAll(peers)", "false")
+                .with(
+                    "volume/replacement/TrashCollector",
+                    "!rule.isMerelyOld(",
+                    "false && !rule.isMerelyOld("),
             REPLACEMENT + "aReplacedFileThatWasUsedAloneIsKept",
             "the diverged file"),
         Arguments.of(
             PlantedBug.of(
                 "volume-operator-failed: a member that an operator has failed is discarded",
-                VOLUME + "ReplacementRules",
+                "volume/replacement/ReplacementRules",
                 "cause -> cause.isCommand() || cause == DiskFailureCause.EXCLUDED",
                 "cause -> false"),
             REPLACEMENT + "aMemberThatAnOperatorFailsDuringItsReplacementIsNotDiscarded",
@@ -79,7 +84,7 @@ class PlantedVolumeBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "volume-left-out: a member that was left out with --run is replaced",
-                VOLUME + "ReplacementRules",
+                "volume/replacement/ReplacementRules",
                 "&& (copy.excluded() || (copy.replaces()",
                 "&& ((copy.replaces()"),
             REPLACEMENT + "aMemberThatWasLeftOutIsNotReplaced",
@@ -87,7 +92,7 @@ class PlantedVolumeBugsTest {
         Arguments.of(
             PlantedBug.of(
                     "volume-adopt-name: an adopted file keeps the name that a trash list has",
-                    VOLUME + "FileAdopter",
+                    "volume/lifecycle/FileAdopter",
                     "Copy.of(context.newFile(volume, file.fileName().array(), file.pool())).withFormerName(Optional.of(file.name()))",
                     "Copy.of(file).withFormerName(Optional.of(file.asTemporary().name()))")
                 .with("node/daemon/volumes/VolumeStarter", "deleted.checkStart(name, uuid);", ""),
@@ -96,7 +101,7 @@ class PlantedVolumeBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "volume-blank-file: a start includes a file without an intact superblock",
-                VOLUME + "FileAdopter",
+                "volume/lifecycle/FileAdopter",
                 "members.isEmpty() ? listed : members",
                 "listed"),
             REPLACEMENT + "anOperatorStartsAVolumeWithoutAFileWithADamagedSuperblock",
@@ -112,7 +117,7 @@ class PlantedVolumeBugsTest {
         Arguments.of(
             PlantedBug.of(
                     "volume-namesake: a restored record starts the old volume of a reused name",
-                    VOLUME + "NamesakeRule",
+                    "volume/lifecycle/NamesakeRule",
                     "&& !parts.array().equals(array)",
                     "&& false")
                 // Like an earlier release, the nodes then remember no deletion.
@@ -122,7 +127,7 @@ class PlantedVolumeBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "volume-unfenced: the loop acts on a pool without fencing the departed nodes",
-                VOLUME + "PoolInventory",
+                "volume/state/PoolInventory",
                 "known.pool().fence(departed);",
                 ""),
             "VolumeCrashSimulationTest#aPausedCreatorIsFencedBeforeItsFilesAreDiscarded",

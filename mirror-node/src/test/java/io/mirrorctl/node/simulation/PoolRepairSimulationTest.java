@@ -5,8 +5,8 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.resync.SyncSpeed;
-import io.mirrorctl.dlm.volume.VolumeReport;
-import io.mirrorctl.dlm.volume.VolumeReport.WaitKind;
+import io.mirrorctl.volume.state.VolumeReport;
+import io.mirrorctl.volume.state.VolumeReport.WaitKind;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;

@@ -4,12 +4,12 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.pool.SnapshotId;
-import io.mirrorctl.dlm.volume.SnapshotInfo;
-import io.mirrorctl.dlm.volume.SnapshotRecord;
-import io.mirrorctl.dlm.volume.VolumeRecord;
-import io.mirrorctl.dlm.volume.VolumeRecord.State;
-import io.mirrorctl.dlm.volume.VolumeReport;
 import io.mirrorctl.node.daemon.VolumeChange;
+import io.mirrorctl.volume.state.SnapshotInfo;
+import io.mirrorctl.volume.state.SnapshotRecord;
+import io.mirrorctl.volume.state.VolumeRecord;
+import io.mirrorctl.volume.state.VolumeRecord.State;
+import io.mirrorctl.volume.state.VolumeReport;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;

@@ -1,7 +1,7 @@
 package io.mirrorctl.node.simulation;
 
 import com.google.common.reflect.Reflection;
-import io.mirrorctl.dlm.volume.SnapshotStore;
+import io.mirrorctl.volume.state.SnapshotStore;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.Method;
 import java.util.Optional;

@@ -3,7 +3,7 @@ package io.mirrorctl.node.simulation;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.Seeds;
-import io.mirrorctl.dlm.volume.SnapshotInfo;
+import io.mirrorctl.volume.state.SnapshotInfo;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.ArrayList;

@@ -2,12 +2,12 @@ package io.mirrorctl.node.simulation;
 
 import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.core.pool.MemberFileName;
-import io.mirrorctl.dlm.volume.VolumeFile;
-import io.mirrorctl.dlm.volume.VolumeRecord;
-import io.mirrorctl.dlm.volume.VolumeRecord.State;
-import io.mirrorctl.dlm.volume.VolumeReport;
-import io.mirrorctl.dlm.volume.VolumeReport.StrayKind;
-import io.mirrorctl.dlm.volume.VolumeReport.WaitKind;
+import io.mirrorctl.volume.state.VolumeFile;
+import io.mirrorctl.volume.state.VolumeRecord;
+import io.mirrorctl.volume.state.VolumeRecord.State;
+import io.mirrorctl.volume.state.VolumeReport;
+import io.mirrorctl.volume.state.VolumeReport.StrayKind;
+import io.mirrorctl.volume.state.VolumeReport.WaitKind;
 import java.time.Duration;
 import java.util.Collections;
 import java.util.HashSet;

@@ -8,11 +8,11 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.resync.SyncSpeed;
 import io.mirrorctl.dlm.simulation.SimulatedZooKeeperBackup;
-import io.mirrorctl.dlm.volume.VolumeReport.StrayFile;
-import io.mirrorctl.dlm.volume.VolumeReport.StrayKind;
-import io.mirrorctl.dlm.volume.VolumeReport.WaitKind;
 import io.mirrorctl.planted.PlantedBug;
 import io.mirrorctl.planted.PlantsBugs;
+import io.mirrorctl.volume.state.VolumeReport.StrayFile;
+import io.mirrorctl.volume.state.VolumeReport.StrayKind;
+import io.mirrorctl.volume.state.VolumeReport.WaitKind;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.Collections;
@@ -182,7 +182,7 @@ class VolumeMaintenanceSimulationTest {
   void findsAVolumeWithoutAMaintainer() throws Exception {
     PlantedBug.of(
             "volume-maintainer: only the coordinator replaces lost copies",
-            "dlm/volume/VolumeContext",
+            "volume/state/VolumeContext",
             "host.mayAct()",
             "host.isCoordinator()")
         .assertFoundBy(
@@ -195,7 +195,7 @@ class VolumeMaintenanceSimulationTest {
   void findsAThirdRebuild() throws Exception {
     PlantedBug.of(
             "volume-rebuild-turn: a node does not check the limit of rebuilds under the lock",
-            "dlm/volume/MemberReplacer",
+            "volume/replacement/MemberReplacer",
             "!hasTurn(record, step.get(), current)",
             "false")
         .assertFoundBy(
@@ -207,7 +207,7 @@ class VolumeMaintenanceSimulationTest {
   void findsAHiddenNamesake() throws Exception {
     PlantedBug.of(
             "volume-hidden-namesake: an unavailable pool counts as free of namesakes",
-            "dlm/volume/NamesakeRule",
+            "volume/lifecycle/NamesakeRule",
             "pool.status().isEmpty()",
             "false")
         // Like an earlier release, the nodes then remember no deletion.

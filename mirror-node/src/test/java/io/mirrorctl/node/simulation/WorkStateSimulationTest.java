@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.catchIOException;
 
 import io.mirrorctl.core.Seeds;
-import io.mirrorctl.dlm.volume.WorkState;
+import io.mirrorctl.volume.state.WorkState;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.Optional;

@@ -1,11 +1,11 @@
 package io.mirrorctl.cli.command.base;
 
-import io.mirrorctl.dlm.volume.WorkState;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.CommandWork;
 import io.mirrorctl.node.daemon.control.NodeClient;
+import io.mirrorctl.volume.state.WorkState;
 import java.io.IOException;
 import java.util.Optional;
 

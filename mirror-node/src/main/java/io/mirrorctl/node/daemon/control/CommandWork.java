@@ -2,7 +2,6 @@ package io.mirrorctl.node.daemon.control;
 
 import com.google.common.base.Throwables;
 import io.mirrorctl.dlm.record.NotMemberException;
-import io.mirrorctl.dlm.volume.WorkState;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -10,6 +9,7 @@ import io.mirrorctl.node.daemon.SnapshotChange;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.VolumeCopy;
 import io.mirrorctl.node.daemon.VolumeRollback;
+import io.mirrorctl.volume.state.WorkState;
 import java.io.IOException;
 import java.util.Optional;
 import java.util.concurrent.TimeoutException;

@@ -2,15 +2,15 @@ package io.mirrorctl.node.daemon.health;
 
 import io.mirrorctl.core.pool.PoolFile;
 import io.mirrorctl.core.pool.PoolStatus;
-import io.mirrorctl.dlm.volume.VolumeFile;
-import io.mirrorctl.dlm.volume.VolumeReport;
-import io.mirrorctl.dlm.volume.VolumeReport.PoolState;
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.PoolOverview.Obstacle;
 import io.mirrorctl.node.daemon.PoolOverview.UnusedFile;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.SnapshotSchedule;
 import io.mirrorctl.node.daemon.volumes.NodeVolumes;
+import io.mirrorctl.volume.state.VolumeFile;
+import io.mirrorctl.volume.state.VolumeReport;
+import io.mirrorctl.volume.state.VolumeReport.PoolState;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Optional;

@@ -1,13 +1,13 @@
 package io.mirrorctl.node.daemon.health;
 
 import io.mirrorctl.core.block.ShellQuoter;
-import io.mirrorctl.dlm.volume.RollbackAdvice;
-import io.mirrorctl.dlm.volume.VolumeRecord;
-import io.mirrorctl.dlm.volume.VolumeReport;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.volumes.NodeVolumes;
+import io.mirrorctl.volume.state.RollbackAdvice;
+import io.mirrorctl.volume.state.VolumeRecord;
+import io.mirrorctl.volume.state.VolumeReport;
 import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;

@@ -3,7 +3,7 @@ package io.mirrorctl.node.daemon.inventory;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.record.ClusterTextRecordStore;
-import io.mirrorctl.dlm.volume.VolumeFile;
+import io.mirrorctl.volume.state.VolumeFile;
 import java.io.IOException;
 import java.util.Collection;
 import java.util.List;

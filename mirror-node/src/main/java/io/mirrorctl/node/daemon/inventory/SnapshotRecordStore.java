@@ -2,8 +2,8 @@ package io.mirrorctl.node.daemon.inventory;
 
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.dlm.volume.SnapshotRecord;
-import io.mirrorctl.dlm.volume.SnapshotStore;
+import io.mirrorctl.volume.state.SnapshotRecord;
+import io.mirrorctl.volume.state.SnapshotStore;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.HashMap;

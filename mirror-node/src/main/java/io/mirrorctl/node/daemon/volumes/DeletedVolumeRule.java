@@ -2,13 +2,13 @@ package io.mirrorctl.node.daemon.volumes;
 
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.dlm.cluster.ClusterNode;
-import io.mirrorctl.dlm.volume.VolumeFile;
-import io.mirrorctl.dlm.volume.VolumeRecord;
-import io.mirrorctl.dlm.volume.Volumes;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.inventory.DeletedFileStore;
 import io.mirrorctl.node.daemon.pools.PoolCatalog;
 import io.mirrorctl.node.daemon.pools.PoolView;
+import io.mirrorctl.volume.Volumes;
+import io.mirrorctl.volume.state.VolumeFile;
+import io.mirrorctl.volume.state.VolumeRecord;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.Collection;

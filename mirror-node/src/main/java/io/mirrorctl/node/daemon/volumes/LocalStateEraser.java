@@ -1,7 +1,5 @@
 package io.mirrorctl.node.daemon.volumes;
 
-import io.mirrorctl.dlm.volume.VolumeRecord;
-import io.mirrorctl.dlm.volume.VolumeRecord.State;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.arrays.AutomaticReAddStarter;
 import io.mirrorctl.node.daemon.arrays.OverwrittenCopyFileStore;
@@ -9,6 +7,8 @@ import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.inventory.RememberedSyncLimits;
 import io.mirrorctl.node.daemon.pools.PoolCatalog;
 import io.mirrorctl.node.daemon.pools.PoolView;
+import io.mirrorctl.volume.state.VolumeRecord;
+import io.mirrorctl.volume.state.VolumeRecord.State;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.HashSet;

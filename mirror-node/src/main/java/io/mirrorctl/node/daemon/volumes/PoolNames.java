@@ -3,15 +3,15 @@ package io.mirrorctl.node.daemon.volumes;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.pool.MemberFileName;
-import io.mirrorctl.dlm.volume.VolumeFile;
-import io.mirrorctl.dlm.volume.VolumeRecord;
-import io.mirrorctl.dlm.volume.Volumes;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.disks.PoolFileNames;
 import io.mirrorctl.node.daemon.pools.PoolCatalog;
 import io.mirrorctl.node.daemon.pools.PoolView;
+import io.mirrorctl.volume.Volumes;
+import io.mirrorctl.volume.state.VolumeFile;
+import io.mirrorctl.volume.state.VolumeRecord;
 import java.io.IOException;
 import java.util.List;
 

@@ -1,12 +1,6 @@
 package io.mirrorctl.node.daemon.volumes;
 
 import io.mirrorctl.core.array.ArrayException;
-import io.mirrorctl.dlm.volume.SnapshotInfo;
-import io.mirrorctl.dlm.volume.SnapshotPolicy;
-import io.mirrorctl.dlm.volume.SnapshotRecord;
-import io.mirrorctl.dlm.volume.SnapshotSchedules;
-import io.mirrorctl.dlm.volume.Snapshots;
-import io.mirrorctl.dlm.volume.WorkState;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.PoolOverview;
@@ -14,6 +8,12 @@ import io.mirrorctl.node.daemon.SnapshotChange;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.SnapshotSchedule;
 import io.mirrorctl.node.daemon.pools.PoolCatalog;
+import io.mirrorctl.volume.snapshot.SnapshotSchedules;
+import io.mirrorctl.volume.snapshot.Snapshots;
+import io.mirrorctl.volume.state.SnapshotInfo;
+import io.mirrorctl.volume.state.SnapshotPolicy;
+import io.mirrorctl.volume.state.SnapshotRecord;
+import io.mirrorctl.volume.state.WorkState;
 import java.io.IOException;
 import java.util.List;
 import java.util.function.Predicate;

@@ -1,17 +1,17 @@
 package io.mirrorctl.node.daemon.volumes;
 
 import io.mirrorctl.core.copy.CopyFault;
-import io.mirrorctl.dlm.volume.SnapshotChecker;
-import io.mirrorctl.dlm.volume.SnapshotInfo;
-import io.mirrorctl.dlm.volume.SnapshotPolicy;
-import io.mirrorctl.dlm.volume.SnapshotRecord;
-import io.mirrorctl.dlm.volume.SnapshotSchedules;
 import io.mirrorctl.node.daemon.CheckedSnapshot;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.SnapshotDetail.Copy;
 import io.mirrorctl.node.daemon.SnapshotSchedule;
 import io.mirrorctl.node.daemon.pools.PoolCatalog;
 import io.mirrorctl.node.daemon.pools.PoolView;
+import io.mirrorctl.volume.restore.SnapshotChecker;
+import io.mirrorctl.volume.snapshot.SnapshotSchedules;
+import io.mirrorctl.volume.state.SnapshotInfo;
+import io.mirrorctl.volume.state.SnapshotPolicy;
+import io.mirrorctl.volume.state.SnapshotRecord;
 import java.time.Instant;
 import java.time.temporal.ChronoUnit;
 import java.util.Comparator;

@@ -1,11 +1,11 @@
 package io.mirrorctl.node.daemon.volumes;
 
-import io.mirrorctl.dlm.volume.SnapshotInfo;
-import io.mirrorctl.dlm.volume.SnapshotListener;
-import io.mirrorctl.dlm.volume.SnapshotRecord;
 import io.mirrorctl.node.daemon.EventKind;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.events.NodeEventFactory;
+import io.mirrorctl.volume.state.SnapshotInfo;
+import io.mirrorctl.volume.state.SnapshotListener;
+import io.mirrorctl.volume.state.SnapshotRecord;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.stream.Collectors;

@@ -1,16 +1,16 @@
 package io.mirrorctl.node.daemon.volumes;
 
 import io.mirrorctl.core.array.ArrayException;
-import io.mirrorctl.dlm.volume.SnapshotInfo;
-import io.mirrorctl.dlm.volume.SnapshotRecord;
-import io.mirrorctl.dlm.volume.VolumeFile;
-import io.mirrorctl.dlm.volume.VolumeRecord;
-import io.mirrorctl.dlm.volume.Volumes;
-import io.mirrorctl.dlm.volume.WorkState;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.inventory.VolumeRecordStore;
+import io.mirrorctl.volume.Volumes;
+import io.mirrorctl.volume.state.SnapshotInfo;
+import io.mirrorctl.volume.state.SnapshotRecord;
+import io.mirrorctl.volume.state.VolumeFile;
+import io.mirrorctl.volume.state.VolumeRecord;
+import io.mirrorctl.volume.state.WorkState;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;

@@ -2,7 +2,6 @@ package io.mirrorctl.node.daemon.volumes;
 
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.pool.MemberFileName;
-import io.mirrorctl.dlm.volume.Volumes;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -11,6 +10,7 @@ import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.disks.PoolFileNames;
 import io.mirrorctl.node.targets.TargetChangeRequest;
+import io.mirrorctl.volume.Volumes;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;

@@ -2,12 +2,12 @@ package io.mirrorctl.node.daemon.health;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.dlm.volume.RollbackAdvice;
-import io.mirrorctl.dlm.volume.VolumeReport;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.volumes.NodeVolumes;
+import io.mirrorctl.volume.state.RollbackAdvice;
+import io.mirrorctl.volume.state.VolumeReport;
 import java.time.Instant;
 import java.util.List;
 import java.util.Optional;

@@ -4,7 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.fuzz.FuzzTests;
-import io.mirrorctl.dlm.volume.RollbackRecord;
+import io.mirrorctl.volume.state.RollbackRecord;
 import java.util.Optional;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;

@@ -5,9 +5,9 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.fuzz.FuzzTests;
-import io.mirrorctl.dlm.volume.ScheduleRecord;
-import io.mirrorctl.dlm.volume.SnapshotPolicy;
-import io.mirrorctl.dlm.volume.SnapshotRecord;
+import io.mirrorctl.volume.state.ScheduleRecord;
+import io.mirrorctl.volume.state.SnapshotPolicy;
+import io.mirrorctl.volume.state.SnapshotRecord;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;

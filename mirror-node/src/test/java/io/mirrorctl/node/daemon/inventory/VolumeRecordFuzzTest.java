@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.fuzz.FuzzTests;
-import io.mirrorctl.dlm.volume.VolumeRecord;
+import io.mirrorctl.volume.state.VolumeRecord;
 import java.io.IOException;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
