@@ -23,8 +23,6 @@
     <module>mirror-protocols</module>
     <module>mirror-node</module>
     <module>mirror-attach</module>
-    <module>mirror-console</module>
-    <module>mirror-lab</module>
     <module>mirror-cli</module>
     <module>mirror-manual</module>
     <module>it-tests</module>
@@ -160,16 +158,6 @@
       <dependency>
         <groupId>io.mirrorctl</groupId>
         <artifactId>mirror-attach</artifactId>
-        <version>${project.version}</version>
-      </dependency>
-      <dependency>
-        <groupId>io.mirrorctl</groupId>
-        <artifactId>mirror-console</artifactId>
-        <version>${project.version}</version>
-      </dependency>
-      <dependency>
-        <groupId>io.mirrorctl</groupId>
-        <artifactId>mirror-lab</artifactId>
         <version>${project.version}</version>
       </dependency>
       <dependency>

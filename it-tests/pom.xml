@@ -50,12 +50,7 @@
     </dependency>
     <dependency>
       <groupId>io.mirrorctl</groupId>
-      <artifactId>mirror-console</artifactId>
-      <scope>test</scope>
-    </dependency>
-    <dependency>
-      <groupId>io.mirrorctl</groupId>
-      <artifactId>mirror-lab</artifactId>
+      <artifactId>mirror-simulation</artifactId>
       <scope>test</scope>
     </dependency>
     <dependency>

@@ -27,12 +27,7 @@
     </dependency>
     <dependency>
       <groupId>io.mirrorctl</groupId>
-      <artifactId>mirror-console</artifactId>
-      <optional>true</optional>
-    </dependency>
-    <dependency>
-      <groupId>io.mirrorctl</groupId>
-      <artifactId>mirror-lab</artifactId>
+      <artifactId>mirror-simulation</artifactId>
       <optional>true</optional>
     </dependency>
     <dependency>

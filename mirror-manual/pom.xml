@@ -30,12 +30,12 @@
       <artifactId>mirror-attach</artifactId>
     </dependency>
     <dependency>
-      <groupId>io.mirrorctl</groupId>
-      <artifactId>mirror-console</artifactId>
+      <groupId>info.picocli</groupId>
+      <artifactId>picocli</artifactId>
     </dependency>
     <dependency>
       <groupId>io.mirrorctl</groupId>
-      <artifactId>mirror-lab</artifactId>
+      <artifactId>mirror-simulation</artifactId>
     </dependency>
     <dependency>
       <groupId>tools.jackson.dataformat</groupId>

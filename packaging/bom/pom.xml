@@ -55,16 +55,6 @@
       </dependency>
       <dependency>
         <groupId>io.mirrorctl</groupId>
-        <artifactId>mirror-console</artifactId>
-        <version>${project.version}</version>
-      </dependency>
-      <dependency>
-        <groupId>io.mirrorctl</groupId>
-        <artifactId>mirror-lab</artifactId>
-        <version>${project.version}</version>
-      </dependency>
-      <dependency>
-        <groupId>io.mirrorctl</groupId>
         <artifactId>mirror-cli</artifactId>
         <version>${project.version}</version>
       </dependency>

@@ -10,8 +10,6 @@ import io.mirrorctl.architecture.CoreRules;
 import io.mirrorctl.architecture.DlmRules;
 import io.mirrorctl.architecture.Rule;
 import io.mirrorctl.attach.BlockDeviceAttachment;
-import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.soak.SoakCommand;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.simulation.WholeClusterSimulation;
@@ -24,8 +22,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
 class CliArchitectureTest {
-  private static final JavaClasses MODULE =
-      Rule.moduleOf(Main.class, BlockDeviceAttachment.class, Console.class, SoakCommand.class);
+  private static final JavaClasses MODULE = Rule.moduleOf(Main.class, BlockDeviceAttachment.class);
   private static final JavaClasses SIMULATORS = Rule.moduleOf(WholeClusterSimulation.class);
 
   static List<Rule> rules() {
@@ -68,8 +65,6 @@ class CliArchitectureTest {
                 MirrorNode.class,
                 WholeClusterSimulation.class,
                 BlockDeviceAttachment.class,
-                Console.class,
-                SoakCommand.class,
                 Main.class)
             .stream()
             .filter(JavaClass::isTopLevelClass)

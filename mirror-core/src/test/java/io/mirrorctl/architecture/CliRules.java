@@ -9,7 +9,7 @@ public final class CliRules {
   private CliRules() {}
 
   /**
-   * Returns the rules of mirror-cli, mirror-console, mirror-lab and mirror-attach.
+   * Returns the rules of mirror-cli and mirror-attach.
    *
    * @param root the parent package of {@code cli}
    */
