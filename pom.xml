@@ -18,6 +18,7 @@
   <modules>
     <module>mirror-core</module>
     <module>mirror-dlm</module>
+    <module>mirror-cluster</module>
     <module>mirror-volumes</module>
     <module>mirror-simulation</module>
     <module>mirror-protocols</module>
@@ -125,6 +126,18 @@
         <groupId>io.mirrorctl</groupId>
         <artifactId>mirror-volumes</artifactId>
         <version>${project.version}</version>
+      </dependency>
+      <dependency>
+        <groupId>io.mirrorctl</groupId>
+        <artifactId>mirror-cluster</artifactId>
+        <version>${project.version}</version>
+      </dependency>
+      <dependency>
+        <groupId>io.mirrorctl</groupId>
+        <artifactId>mirror-cluster</artifactId>
+        <version>${project.version}</version>
+        <type>test-jar</type>
+        <scope>test</scope>
       </dependency>
       <dependency>
         <groupId>io.mirrorctl</groupId>

@@ -52,6 +52,7 @@
               </compileSourceRoots>
               <testExcludes>
                 <testExclude>io/mirrorctl/dlm/**</testExclude>
+                <testExclude>io/mirrorctl/cluster/**</testExclude>
               </testExcludes>
             </configuration>
           </execution>

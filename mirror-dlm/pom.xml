@@ -86,6 +86,9 @@
                 <compileSourceRoot>${project.basedir}/src/test/java</compileSourceRoot>
                 <compileSourceRoot>${project.basedir}/../mirror-simulation/src/main/java</compileSourceRoot>
               </compileSourceRoots>
+              <testExcludes>
+                <testExclude>io/mirrorctl/cluster/**</testExclude>
+              </testExcludes>
             </configuration>
           </execution>
         </executions>

@@ -36,6 +36,10 @@
     </dependency>
     <dependency>
       <groupId>io.mirrorctl</groupId>
+      <artifactId>mirror-cluster</artifactId>
+    </dependency>
+    <dependency>
+      <groupId>io.mirrorctl</groupId>
       <artifactId>mirror-volumes</artifactId>
     </dependency>
     <dependency>

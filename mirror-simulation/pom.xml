@@ -12,10 +12,12 @@
 
   <properties>
     <module.name>io.mirrorctl.simulation</module.name>
+    <test.slowForks>4</test.slowForks>
+    <test.order>reversealphabetical</test.order>
   </properties>
 
   <!-- The tests of mirror-core and mirror-dlm need the simulators, but this module depends on both, and Maven allows no
-       cycle. Those two modules therefore compile these sources with their tests, which include the simulators' own. -->
+       cycle. Those two modules therefore compile the packages core.simulation and dlm.simulation with their tests. -->
 
   <dependencies>
     <dependency>
@@ -24,7 +26,39 @@
     </dependency>
     <dependency>
       <groupId>io.mirrorctl</groupId>
-      <artifactId>mirror-dlm</artifactId>
+      <artifactId>mirror-cluster</artifactId>
     </dependency>
   </dependencies>
+
+  <profiles>
+    <profile>
+      <!-- With -Dmaven.test.skip, the test jars are not built. -->
+      <id>tests</id>
+      <activation>
+        <property>
+          <name>!maven.test.skip</name>
+        </property>
+      </activation>
+      <dependencies>
+        <dependency>
+          <groupId>io.mirrorctl</groupId>
+          <artifactId>mirror-core</artifactId>
+          <type>test-jar</type>
+          <scope>test</scope>
+        </dependency>
+        <dependency>
+          <groupId>io.mirrorctl</groupId>
+          <artifactId>mirror-dlm</artifactId>
+          <type>test-jar</type>
+          <scope>test</scope>
+        </dependency>
+        <dependency>
+          <groupId>io.mirrorctl</groupId>
+          <artifactId>mirror-cluster</artifactId>
+          <type>test-jar</type>
+          <scope>test</scope>
+        </dependency>
+      </dependencies>
+    </profile>
+  </profiles>
 </project>

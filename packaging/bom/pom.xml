@@ -35,6 +35,11 @@
       </dependency>
       <dependency>
         <groupId>io.mirrorctl</groupId>
+        <artifactId>mirror-cluster</artifactId>
+        <version>${project.version}</version>
+      </dependency>
+      <dependency>
+        <groupId>io.mirrorctl</groupId>
         <artifactId>mirror-protocols</artifactId>
         <version>${project.version}</version>
       </dependency>

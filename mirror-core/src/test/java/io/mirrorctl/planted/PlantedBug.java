@@ -51,7 +51,7 @@ public record PlantedBug(String name, List<Patch> patches) {
   /** Returns this bug with a shorter liveness timeout, so that a hang is detected sooner. */
   public PlantedBug withShortTimeout() {
     return with(
-        "dlm/simulation/SimulatedCluster",
+        "cluster/simulation/SimulatedCluster",
         "AWAIT_TIMEOUT = Duration.ofMinutes(10);",
         "AWAIT_TIMEOUT = Duration.ofMinutes(3);");
   }

@@ -2,6 +2,7 @@ package io.mirrorctl.ha;
 
 import com.google.errorprone.annotations.FormatMethod;
 import com.google.errorprone.annotations.FormatString;
+import io.mirrorctl.cluster.SimulatedRanges;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.ClientLivenessCheck;
 import io.mirrorctl.core.block.DeviceException;
@@ -12,7 +13,6 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.simulation.SimDisk;
-import io.mirrorctl.dlm.cluster.SimulatedRanges;
 import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.node.targets.SimulatedUnit;
 import io.mirrorctl.scsi.state.LunMasterAssignment;

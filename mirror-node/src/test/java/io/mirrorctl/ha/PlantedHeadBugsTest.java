@@ -22,7 +22,7 @@ class PlantedHeadBugsTest {
   private static final String STATE = "scsi/state/LunRecordAccessor";
   private static final String GATE = "ha/ClusterLunAdmissionGate";
   private static final String LOCK = "ha/LunAdmissionLock";
-  private static final String RANGE = "dlm/cluster/ClusterRangeLock";
+  private static final String RANGE = "cluster/ClusterRangeLock";
   private static final String GROUPS = "node/targets/IscsiHeadPortGroups";
 
   /**

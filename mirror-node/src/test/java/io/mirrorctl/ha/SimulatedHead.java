@@ -1,11 +1,11 @@
 package io.mirrorctl.ha;
 
 import com.google.common.base.Throwables;
+import io.mirrorctl.cluster.SimulatedRanges;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
-import io.mirrorctl.dlm.cluster.SimulatedRanges;
 import io.mirrorctl.dlm.lock.JoinOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.LockspaceListener;

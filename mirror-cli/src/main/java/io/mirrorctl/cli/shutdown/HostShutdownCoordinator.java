@@ -1,10 +1,10 @@
 package io.mirrorctl.cli.shutdown;
 
+import io.mirrorctl.cluster.shutdown.ShutdownSequencer;
+import io.mirrorctl.cluster.shutdown.ShutdownStage;
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
-import io.mirrorctl.dlm.shutdown.ShutdownSequencer;
-import io.mirrorctl.dlm.shutdown.ShutdownStage;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperStore;

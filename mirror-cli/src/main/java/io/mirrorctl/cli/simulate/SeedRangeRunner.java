@@ -1,8 +1,8 @@
 package io.mirrorctl.cli.simulate;
 
-import io.mirrorctl.dlm.simulation.SimulationProfile;
-import io.mirrorctl.dlm.simulation.WholeClusterSimulation;
-import io.mirrorctl.dlm.simulation.WholeClusterSimulation.RunResult;
+import io.mirrorctl.cluster.simulation.SimulationProfile;
+import io.mirrorctl.cluster.simulation.WholeClusterSimulation;
+import io.mirrorctl.cluster.simulation.WholeClusterSimulation.RunResult;
 import java.time.Duration;
 import java.util.Optional;
 import java.util.concurrent.ExecutorService;

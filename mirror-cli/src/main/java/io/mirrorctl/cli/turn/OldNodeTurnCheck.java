@@ -2,8 +2,8 @@ package io.mirrorctl.cli.turn;
 
 import io.mirrorctl.cli.command.base.Subcommand;
 import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.cluster.upgrade.TurnState;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.upgrade.TurnState;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.node.daemon.HostShutdownReadiness.Reason;
 import io.mirrorctl.node.daemon.NodeRequest;

@@ -2,7 +2,7 @@ package io.mirrorctl.cli.shutdown;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.dlm.shutdown.ShutdownStage;
+import io.mirrorctl.cluster.shutdown.ShutdownStage;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;

@@ -1,8 +1,8 @@
 package io.mirrorctl.node.cluster;
 
+import io.mirrorctl.cluster.ClusterNode;
+import io.mirrorctl.cluster.DegradedStartSafetyCheck;
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.dlm.cluster.ClusterNode;
-import io.mirrorctl.dlm.cluster.DegradedStartSafetyCheck;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.member.Membership;

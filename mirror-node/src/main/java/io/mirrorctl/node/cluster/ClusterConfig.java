@@ -1,10 +1,10 @@
 package io.mirrorctl.node.cluster;
 
-import io.mirrorctl.core.env.Internal;
 import static com.google.common.base.Preconditions.checkArgument;
 
+import io.mirrorctl.cluster.PathPolicy;
 import io.mirrorctl.core.env.Api;
-import io.mirrorctl.dlm.cluster.PathPolicy;
+import io.mirrorctl.core.env.Internal;
 import io.mirrorctl.dlm.member.Heartbeat;
 import io.mirrorctl.dlm.member.MemberSettings;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;

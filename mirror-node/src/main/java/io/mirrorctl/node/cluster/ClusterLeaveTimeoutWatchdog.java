@@ -1,8 +1,8 @@
 package io.mirrorctl.node.cluster;
 
+import io.mirrorctl.cluster.ClusterNode;
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.cluster.ClusterNode;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.concurrent.ScheduledFuture;

@@ -1,8 +1,8 @@
 package io.mirrorctl.node.cluster;
 
 import com.fasterxml.jackson.annotation.JsonInclude;
+import io.mirrorctl.cluster.ClusterArray;
 import io.mirrorctl.core.env.Api;
-import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.dlm.member.Diagnostics;
 import io.mirrorctl.dlm.member.Incarnation;

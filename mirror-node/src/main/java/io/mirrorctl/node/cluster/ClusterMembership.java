@@ -1,12 +1,12 @@
 package io.mirrorctl.node.cluster;
 
 import com.google.common.util.concurrent.MoreExecutors;
+import io.mirrorctl.cluster.ClusterArray;
+import io.mirrorctl.cluster.ClusterNode;
+import io.mirrorctl.cluster.LateWriteRegistry;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.cluster.ClusterArray;
-import io.mirrorctl.dlm.cluster.ClusterNode;
-import io.mirrorctl.dlm.cluster.LateWriteRegistry;
 import io.mirrorctl.dlm.lock.LockTable;
 import io.mirrorctl.dlm.member.PastIncarnationIoTracker;
 import io.mirrorctl.dlm.store.StoreException;

@@ -1,8 +1,8 @@
 package io.mirrorctl.node.cluster;
 
 import com.google.common.collect.Sets;
+import io.mirrorctl.cluster.ClusterNode;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.member.HaltCode;
 import io.mirrorctl.dlm.member.HoldCause;
 import io.mirrorctl.dlm.member.Incarnation;

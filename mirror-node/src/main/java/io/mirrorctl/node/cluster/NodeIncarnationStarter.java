@@ -1,9 +1,9 @@
 package io.mirrorctl.node.cluster;
 
+import io.mirrorctl.cluster.ClusterNode;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.member.Diagnostics;
 import io.mirrorctl.dlm.store.SessionLostException;
 import io.mirrorctl.dlm.store.Store;

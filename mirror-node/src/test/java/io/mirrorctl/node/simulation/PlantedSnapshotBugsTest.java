@@ -60,7 +60,7 @@ class PlantedSnapshotBugsTest {
         Arguments.of(
             PlantedBug.of(
                     "snapshot-death: a snapshot continues although a node died during its hold",
-                    "dlm/cluster/SnapshotHoldCoordinator",
+                    "cluster/SnapshotHoldCoordinator",
                     "deaths.value() == before",
                     "true")
                 .with(HOLD, "|| cluster.deaths() < 0", ""),

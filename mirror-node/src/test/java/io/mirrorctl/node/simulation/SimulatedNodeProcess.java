@@ -2,10 +2,10 @@ package io.mirrorctl.node.simulation;
 
 import static java.util.Objects.requireNonNull;
 
+import io.mirrorctl.cluster.ClusterNode;
 import io.mirrorctl.core.array.Scrubbing;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.simulation.SimulatedNode;
 import io.mirrorctl.dlm.simulation.SimulatedStoreClient;
 import io.mirrorctl.dlm.simulation.SimulatedStoreClient.CommitOutcome;

@@ -37,7 +37,7 @@ class PlantedEndedIncarnationBugsTest {
   void anErrorBeforeTheFenceIsFound() throws Exception {
     PlantedBug.of(
             "a halted node fails its writes before it is fenced",
-            "dlm/cluster/ClusterNode",
+            "cluster/ClusterNode",
             "all.forEach(array -> array.halt(reason));",
             "all.forEach(array -> array.halt(reason)); onSuperseded();")
         .assertFoundBy(
@@ -48,7 +48,7 @@ class PlantedEndedIncarnationBugsTest {
   void aWaitOfASupersededNodeIsFound() throws Exception {
     PlantedBug.of(
             "a node that has rejoined waits for old requests to unreachable disk servers",
-            "dlm/cluster/ClusterNode",
+            "cluster/ClusterNode",
             "fencers.forEach(DiskServerNodeFencer::onIncarnationFenced);",
             "")
         .assertFoundBy(

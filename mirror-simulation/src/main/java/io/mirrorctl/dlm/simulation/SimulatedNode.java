@@ -205,7 +205,7 @@ public final class SimulatedNode {
    * process is running, or when the process resumes if it is paused. The task never runs if the
    * process was killed.
    */
-  void runInProcess(Runnable task) {
+  public void runInProcess(Runnable task) {
     switch (state) {
       case RUNNING -> task.run();
       case PAUSED -> onResume.add(task);

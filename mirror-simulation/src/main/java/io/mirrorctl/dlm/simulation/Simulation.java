@@ -73,7 +73,7 @@ public final class Simulation {
     afterNanos(delay.toNanos(), event);
   }
 
-  void afterNanos(long nanos, Runnable event) {
+  public void afterNanos(long nanos, Runnable event) {
     events.add(new Event(now + Math.max(0, nanos), scheduled++, event));
   }
 

@@ -3,7 +3,7 @@ package io.mirrorctl.cli.command.server;
 import com.google.common.net.HostAndPort;
 import io.mirrorctl.cli.command.base.DurationOptionParser;
 import io.mirrorctl.cli.host.StateDirectory;
-import io.mirrorctl.dlm.cluster.PathPolicy;
+import io.mirrorctl.cluster.PathPolicy;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.node.answer.CommandException;

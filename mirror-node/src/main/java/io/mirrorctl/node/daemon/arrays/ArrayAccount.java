@@ -2,11 +2,11 @@ package io.mirrorctl.node.daemon.arrays;
 
 import com.google.common.base.Ascii;
 import com.google.common.collect.ImmutableList;
+import io.mirrorctl.cluster.ClusterArray;
 import io.mirrorctl.core.Mirror;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.readd.DiskFailureCause;
-import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.node.answer.ReportedState.OfSync;
 import io.mirrorctl.node.daemon.SyncState;
 import java.util.Comparator;

@@ -1,6 +1,8 @@
 package io.mirrorctl.node.daemon.arrays;
 
 import com.google.common.collect.ImmutableList;
+import io.mirrorctl.cluster.ClusterNode;
+import io.mirrorctl.cluster.WriteCoherenceMode;
 import io.mirrorctl.core.Mirror;
 import io.mirrorctl.core.NodeMirrorAssembler;
 import io.mirrorctl.core.array.ArrayException;
@@ -19,8 +21,6 @@ import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.readd.DiskId;
 import io.mirrorctl.core.readd.FailureRecording;
-import io.mirrorctl.dlm.cluster.ClusterNode;
-import io.mirrorctl.dlm.cluster.WriteCoherenceMode;
 import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.CommandFailure;

@@ -2,9 +2,9 @@ package io.mirrorctl.node.daemon.arrays;
 
 import com.google.common.base.Splitter;
 import com.google.common.util.concurrent.MoreExecutors;
+import io.mirrorctl.cluster.ClusterNode;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.record.ClusterTextRecord;
 import io.mirrorctl.dlm.record.ClusterTextRecordStore;

@@ -1,5 +1,6 @@
 package io.mirrorctl.node.daemon.arrays;
 
+import io.mirrorctl.cluster.ResyncLockHolder;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.MemberState;
@@ -9,7 +10,6 @@ import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.readd.ReAddStatus;
 import io.mirrorctl.core.resync.SyncProgress;
 import io.mirrorctl.core.resync.SyncThread;
-import io.mirrorctl.dlm.cluster.ResyncLockHolder;
 import io.mirrorctl.node.answer.ReportedState.OfArray;
 import io.mirrorctl.node.answer.ReportedState.OfSync;
 import io.mirrorctl.node.daemon.ArrayDetail;

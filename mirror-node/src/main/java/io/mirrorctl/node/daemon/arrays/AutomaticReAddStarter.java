@@ -1,11 +1,11 @@
 package io.mirrorctl.node.daemon.arrays;
 
+import io.mirrorctl.cluster.ClusterArray;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.readd.DiskId;
 import io.mirrorctl.core.readd.DiskLocator;
-import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.disks.DiskOpener;

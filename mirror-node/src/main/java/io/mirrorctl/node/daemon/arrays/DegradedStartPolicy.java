@@ -1,9 +1,9 @@
 package io.mirrorctl.node.daemon.arrays;
 
+import io.mirrorctl.cluster.DegradedStartSafetyCheck;
+import io.mirrorctl.cluster.LocalInSyncRecordStore;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
-import io.mirrorctl.dlm.cluster.DegradedStartSafetyCheck;
-import io.mirrorctl.dlm.cluster.LocalInSyncRecordStore;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.disks.FileInSyncRecordStore;

@@ -1,9 +1,9 @@
 package io.mirrorctl.node.daemon.arrays;
 
-import io.mirrorctl.dlm.reconcile.DesiredArray;
-import io.mirrorctl.dlm.reconcile.DesiredArray.MissingDisks;
-import io.mirrorctl.dlm.reconcile.DesiredArray.Settings;
-import io.mirrorctl.dlm.reconcile.DesiredArray.Source;
+import io.mirrorctl.cluster.reconcile.DesiredArray;
+import io.mirrorctl.cluster.reconcile.DesiredArray.MissingDisks;
+import io.mirrorctl.cluster.reconcile.DesiredArray.Settings;
+import io.mirrorctl.cluster.reconcile.DesiredArray.Source;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.WantedArray;

@@ -1,6 +1,6 @@
 package io.mirrorctl.node.daemon.arrays;
 
-import io.mirrorctl.dlm.cluster.ArrayClients;
+import io.mirrorctl.cluster.ArrayClients;
 import java.util.List;
 
 /** The clients that use an array through any of this node's front ends. */

@@ -2,6 +2,13 @@ package io.mirrorctl.node.daemon.arrays;
 
 import static java.util.stream.Collectors.toSet;
 
+import io.mirrorctl.cluster.CoherenceRequiredException;
+import io.mirrorctl.cluster.DiskPathLossReason;
+import io.mirrorctl.cluster.reconcile.ArrayHost;
+import io.mirrorctl.cluster.reconcile.ArrayHost.CloseCause;
+import io.mirrorctl.cluster.reconcile.ArrayState;
+import io.mirrorctl.cluster.reconcile.DesiredArray;
+import io.mirrorctl.cluster.reconcile.StartPermission;
 import io.mirrorctl.core.Mirror;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.internal.assembly.AssemblyNotice;
@@ -9,14 +16,7 @@ import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.readd.DiskId;
 import io.mirrorctl.core.readd.FailureRecording;
-import io.mirrorctl.dlm.cluster.CoherenceRequiredException;
-import io.mirrorctl.dlm.cluster.DiskPathLossReason;
 import io.mirrorctl.dlm.lock.SlotState;
-import io.mirrorctl.dlm.reconcile.ArrayHost;
-import io.mirrorctl.dlm.reconcile.ArrayHost.CloseCause;
-import io.mirrorctl.dlm.reconcile.ArrayState;
-import io.mirrorctl.dlm.reconcile.DesiredArray;
-import io.mirrorctl.dlm.reconcile.StartPermission;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;

@@ -1,11 +1,11 @@
 package io.mirrorctl.node.daemon.arrays;
 
 import com.google.common.base.Strings;
+import io.mirrorctl.cluster.reconcile.ArrayReconciler;
+import io.mirrorctl.cluster.reconcile.ArrayState;
+import io.mirrorctl.cluster.reconcile.DesiredArray;
+import io.mirrorctl.cluster.reconcile.ReconcilerTiming;
 import io.mirrorctl.core.array.ArrayException;
-import io.mirrorctl.dlm.reconcile.ArrayReconciler;
-import io.mirrorctl.dlm.reconcile.ArrayState;
-import io.mirrorctl.dlm.reconcile.DesiredArray;
-import io.mirrorctl.dlm.reconcile.ReconcilerTiming;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;

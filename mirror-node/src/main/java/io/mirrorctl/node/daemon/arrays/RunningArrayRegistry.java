@@ -1,15 +1,15 @@
 package io.mirrorctl.node.daemon.arrays;
 
+import io.mirrorctl.cluster.ClusterNode;
+import io.mirrorctl.cluster.DiskPathLossReason;
+import io.mirrorctl.cluster.reconcile.ArrayReconciler;
+import io.mirrorctl.cluster.reconcile.ArrayState;
+import io.mirrorctl.cluster.reconcile.ReconcilerTiming;
+import io.mirrorctl.cluster.reconcile.StartPermission;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.cluster.ClusterNode;
-import io.mirrorctl.dlm.cluster.DiskPathLossReason;
-import io.mirrorctl.dlm.reconcile.ArrayReconciler;
-import io.mirrorctl.dlm.reconcile.ArrayState;
-import io.mirrorctl.dlm.reconcile.ReconcilerTiming;
-import io.mirrorctl.dlm.reconcile.StartPermission;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.ArraySummary;

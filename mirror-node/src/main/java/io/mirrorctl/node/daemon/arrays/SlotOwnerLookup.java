@@ -1,10 +1,10 @@
 package io.mirrorctl.node.daemon.arrays;
 
+import io.mirrorctl.cluster.ClusterArray;
+import io.mirrorctl.cluster.ResyncLockHolder;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.format.BitmapKind;
-import io.mirrorctl.dlm.cluster.ClusterArray;
-import io.mirrorctl.dlm.cluster.ResyncLockHolder;
 import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.node.answer.ReportedState.OfSlot;
 import io.mirrorctl.node.cluster.ClusterMembership;

@@ -1,6 +1,6 @@
 package io.mirrorctl.node.daemon.arrays;
 
-import io.mirrorctl.dlm.reconcile.DesiredArray;
+import io.mirrorctl.cluster.reconcile.DesiredArray;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;

@@ -1,5 +1,6 @@
 package io.mirrorctl.node.daemon.commands;
 
+import io.mirrorctl.cluster.ClusterArray;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.DryRun;
 import io.mirrorctl.core.array.Growth;
@@ -11,7 +12,6 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.content.DiskContentSize;
 import io.mirrorctl.core.readd.DiskRemedy;
-import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;

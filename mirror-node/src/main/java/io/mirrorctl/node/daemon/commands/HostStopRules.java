@@ -1,8 +1,8 @@
 package io.mirrorctl.node.daemon.commands;
 
 import com.google.common.collect.Maps;
+import io.mirrorctl.cluster.upgrade.TurnState;
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.dlm.upgrade.TurnState;
 import io.mirrorctl.dlm.zookeeper.ServerStatus;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.net.Endpoint;

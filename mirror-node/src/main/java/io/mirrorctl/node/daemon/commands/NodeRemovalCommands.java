@@ -1,8 +1,8 @@
 package io.mirrorctl.node.daemon.commands;
 
+import io.mirrorctl.cluster.upgrade.TurnState;
 import io.mirrorctl.dlm.store.Reconnection;
 import io.mirrorctl.dlm.store.Store;
-import io.mirrorctl.dlm.upgrade.TurnState;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.daemon.NodeRequest;

@@ -1,5 +1,6 @@
 package io.mirrorctl.node.daemon.commands;
 
+import io.mirrorctl.cluster.upgrade.TurnState;
 import io.mirrorctl.core.array.ArrayStatus.MemberStatus;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.env.Await;
@@ -7,7 +8,6 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.dlm.store.Store;
-import io.mirrorctl.dlm.upgrade.TurnState;
 import io.mirrorctl.nbd.failover.FailoverRecord;
 import io.mirrorctl.nbd.failover.FailoverView;
 import io.mirrorctl.node.cluster.ClusterMembers;

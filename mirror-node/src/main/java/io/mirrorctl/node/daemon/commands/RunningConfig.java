@@ -1,9 +1,9 @@
 package io.mirrorctl.node.daemon.commands;
 
 import com.google.common.collect.Sets;
+import io.mirrorctl.cluster.reconcile.ArrayReconciler;
+import io.mirrorctl.cluster.reconcile.ArrayState;
 import io.mirrorctl.core.format.MdUuid;
-import io.mirrorctl.dlm.reconcile.ArrayReconciler;
-import io.mirrorctl.dlm.reconcile.ArrayState;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.AutostartNames;
 import io.mirrorctl.node.daemon.NodeConfig;

@@ -1,5 +1,6 @@
 package io.mirrorctl.node.daemon.commands;
 
+import io.mirrorctl.cluster.ClusterArray;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.Checksums;
@@ -8,7 +9,6 @@ import io.mirrorctl.core.array.Scrubbing;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.resync.ScrubReport;
-import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScrubResult;
 import io.mirrorctl.node.daemon.arrays.RunningArray;

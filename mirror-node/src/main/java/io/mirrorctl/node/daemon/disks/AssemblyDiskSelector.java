@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon.disks;
 
 import static java.util.stream.Collectors.joining;
 
+import io.mirrorctl.cluster.reconcile.DesiredArray;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.internal.assembly.AssemblyNotice;
 import io.mirrorctl.core.array.internal.assembly.StartEvidence;
@@ -9,7 +10,6 @@ import io.mirrorctl.core.array.internal.assembly.StartRules;
 import io.mirrorctl.core.array.internal.assembly.StartVerdict;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.format.MdUuid;
-import io.mirrorctl.dlm.reconcile.DesiredArray;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner.FoundMember;

@@ -2,9 +2,9 @@ package io.mirrorctl.node.daemon.disks;
 
 import static java.util.stream.Collectors.joining;
 
+import io.mirrorctl.cluster.reconcile.DesiredArray;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.format.MdUuid;
-import io.mirrorctl.dlm.reconcile.DesiredArray;
 import io.mirrorctl.node.daemon.ControlSocketJsonSettings;
 import java.util.Collection;
 import java.util.List;

@@ -2,9 +2,9 @@ package io.mirrorctl.node.daemon.disks;
 
 import static java.util.stream.Collectors.joining;
 
+import io.mirrorctl.cluster.reconcile.DesiredArray;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.internal.assembly.SharedArrayProperties;
-import io.mirrorctl.dlm.reconcile.DesiredArray;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.Iterator;

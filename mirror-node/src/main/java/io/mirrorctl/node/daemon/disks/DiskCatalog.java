@@ -4,8 +4,8 @@ import static com.google.common.base.Suppliers.memoize;
 
 import com.google.common.collect.ImmutableList;
 import com.google.common.collect.Streams;
+import io.mirrorctl.cluster.reconcile.DesiredArray;
 import io.mirrorctl.core.array.ArrayException;
-import io.mirrorctl.dlm.reconcile.DesiredArray;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner.ProbeResult;
 import java.util.LinkedHashMap;

@@ -1,11 +1,11 @@
 package io.mirrorctl.node.daemon.disks;
 
 import com.google.common.util.concurrent.MoreExecutors;
+import io.mirrorctl.cluster.LocalInSyncRecordStore;
 import io.mirrorctl.core.block.StateFile;
 import io.mirrorctl.core.block.StateFile.FailurePolicy;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.cluster.LocalInSyncRecordStore;
 import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import java.io.IOException;
 import java.lang.System.Logger.Level;

@@ -1,8 +1,8 @@
 package io.mirrorctl.node.daemon.failover;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.cluster.ClusterNode;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.nbd.failover.FailoverAdmission;
 import io.mirrorctl.nbd.failover.FailoverRecord;
 import io.mirrorctl.nbd.failover.FailoverReply;

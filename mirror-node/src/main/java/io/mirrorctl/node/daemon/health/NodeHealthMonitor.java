@@ -1,12 +1,12 @@
 package io.mirrorctl.node.daemon.health;
 
+import io.mirrorctl.cluster.reconcile.ArrayReconciler;
+import io.mirrorctl.cluster.reconcile.ArrayState;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.reconcile.ArrayReconciler;
-import io.mirrorctl.dlm.reconcile.ArrayState;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.nbd.failover.FailoverView;
 import io.mirrorctl.net.Endpoint;

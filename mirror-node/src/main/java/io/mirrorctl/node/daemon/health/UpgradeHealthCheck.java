@@ -1,7 +1,7 @@
 package io.mirrorctl.node.daemon.health;
 
+import io.mirrorctl.cluster.upgrade.TurnState;
 import io.mirrorctl.core.block.ShellQuoter;
-import io.mirrorctl.dlm.upgrade.TurnState;
 import io.mirrorctl.node.daemon.ProblemCode;
 import java.util.Optional;
 

@@ -1,7 +1,7 @@
 package io.mirrorctl.node.daemon.inventory;
 
+import io.mirrorctl.cluster.ClusterNode;
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import io.mirrorctl.volume.state.VolumeFile;
 import java.io.IOException;

@@ -2,9 +2,9 @@ package io.mirrorctl.node.daemon.inventory;
 
 import static java.util.Objects.requireNonNull;
 
+import io.mirrorctl.cluster.reconcile.DesiredArray;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.MemberState;
-import io.mirrorctl.dlm.reconcile.DesiredArray;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.node.daemon.ArrayNameValidator;
 import io.mirrorctl.node.daemon.arrays.RunningArray;

@@ -1,7 +1,7 @@
 package io.mirrorctl.node.daemon.inventory;
 
+import io.mirrorctl.cluster.ClusterNode;
 import io.mirrorctl.core.array.ArrayException;
-import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.SnapshotName;
 import io.mirrorctl.volume.state.Departures;

@@ -1,8 +1,8 @@
 package io.mirrorctl.node.daemon.inventory;
 
 import com.google.common.collect.Maps;
+import io.mirrorctl.cluster.ClusterNode;
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.record.ClusterRecordCache;
 import io.mirrorctl.dlm.record.ClusterTextRecord;

@@ -2,9 +2,9 @@ package io.mirrorctl.node.daemon.iscsi;
 
 import com.google.common.collect.Comparators;
 import com.google.common.io.Closer;
+import io.mirrorctl.cluster.ClusterNode;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.lock.Lock;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.LockOutcome;

@@ -1,8 +1,8 @@
 package io.mirrorctl.node.daemon.iscsi;
 
 import com.google.common.util.concurrent.MoreExecutors;
+import io.mirrorctl.cluster.ClusterNode;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.targets.ClusterTargetStore;
 import io.mirrorctl.node.targets.NodeTargetManager;

@@ -2,8 +2,8 @@ package io.mirrorctl.node.daemon.nbd;
 
 import com.google.common.base.Joiner;
 import com.google.common.io.Closer;
+import io.mirrorctl.cluster.ClusterArray;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.nbd.NbdTls;
 import io.mirrorctl.nbd.server.NbdExports;
 import io.mirrorctl.nbd.server.NbdServer;

@@ -1,12 +1,12 @@
 package io.mirrorctl.node.daemon.pools;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.cluster.ClusterNode;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.ClusterFeature;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.PoolSuccession;
-import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.node.answer.CommandException;

@@ -3,11 +3,11 @@ package io.mirrorctl.node.daemon.pools;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.google.common.primitives.Longs;
+import io.mirrorctl.cluster.ClusterNode;
+import io.mirrorctl.cluster.DegradedStartSafetyCheck;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.ClusterFeature;
 import io.mirrorctl.core.env.TextRecordReader;
-import io.mirrorctl.dlm.cluster.ClusterNode;
-import io.mirrorctl.dlm.cluster.DegradedStartSafetyCheck;
 import io.mirrorctl.dlm.member.ClusterRoster;
 import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.record.ClusterTextRecord;

@@ -2,9 +2,9 @@ package io.mirrorctl.node.daemon.process;
 
 import static java.util.stream.Collectors.joining;
 
+import io.mirrorctl.cluster.ClusterNode;
 import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.cluster.ClusterEvent;

@@ -1,6 +1,6 @@
 package io.mirrorctl.node.daemon.sharing;
 
-import io.mirrorctl.dlm.cluster.ClusterArray;
+import io.mirrorctl.cluster.ClusterArray;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.SharedAttachLock;
 import io.mirrorctl.node.daemon.arrays.ClusterWideAttachmentLock;

@@ -1,8 +1,8 @@
 package io.mirrorctl.node.daemon.sync;
 
 import com.google.common.collect.Maps;
+import io.mirrorctl.cluster.ClusterNode;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;

@@ -1,7 +1,7 @@
 package io.mirrorctl.node.daemon.sync;
 
+import io.mirrorctl.cluster.ClusterNode;
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Store;

@@ -1,8 +1,8 @@
 package io.mirrorctl.node.daemon.volumes;
 
 import com.google.common.primitives.Longs;
+import io.mirrorctl.cluster.ClusterNode;
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.lock.Standing;
 import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import java.io.IOException;

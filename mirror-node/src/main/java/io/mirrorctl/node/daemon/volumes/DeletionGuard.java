@@ -1,11 +1,11 @@
 package io.mirrorctl.node.daemon.volumes;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.cluster.ClusterNode;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.volumes.DeletionRequests.Request;

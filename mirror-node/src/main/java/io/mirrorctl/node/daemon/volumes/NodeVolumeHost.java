@@ -1,5 +1,8 @@
 package io.mirrorctl.node.daemon.volumes;
 
+import io.mirrorctl.cluster.ClusterArray;
+import io.mirrorctl.cluster.ClusterNode;
+import io.mirrorctl.cluster.reconcile.ArrayState;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ChecksumSupport;
 import io.mirrorctl.core.array.MirrorArray;
@@ -9,10 +12,7 @@ import io.mirrorctl.core.env.ClusterFeature;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.Pool;
-import io.mirrorctl.dlm.cluster.ClusterArray;
-import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.lock.SlotState;
-import io.mirrorctl.dlm.reconcile.ArrayState;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.arrays.RunningArray;

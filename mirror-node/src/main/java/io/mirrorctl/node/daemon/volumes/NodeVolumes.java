@@ -1,7 +1,7 @@
 package io.mirrorctl.node.daemon.volumes;
 
+import io.mirrorctl.cluster.reconcile.DesiredArray;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.reconcile.DesiredArray;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.SnapshotDetail;

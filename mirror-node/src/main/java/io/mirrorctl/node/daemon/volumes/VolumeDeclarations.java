@@ -2,8 +2,8 @@ package io.mirrorctl.node.daemon.volumes;
 
 import com.google.common.collect.ImmutableMap;
 import com.google.errorprone.annotations.concurrent.GuardedBy;
-import io.mirrorctl.dlm.reconcile.ArrayReconciler;
-import io.mirrorctl.dlm.reconcile.DesiredArray;
+import io.mirrorctl.cluster.reconcile.ArrayReconciler;
+import io.mirrorctl.cluster.reconcile.DesiredArray;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;

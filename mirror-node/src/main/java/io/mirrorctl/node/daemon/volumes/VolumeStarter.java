@@ -1,12 +1,12 @@
 package io.mirrorctl.node.daemon.volumes;
 
+import io.mirrorctl.cluster.reconcile.ArrayReconciler;
+import io.mirrorctl.cluster.reconcile.ArrayState;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
-import io.mirrorctl.dlm.reconcile.ArrayReconciler;
-import io.mirrorctl.dlm.reconcile.ArrayState;
 import io.mirrorctl.node.daemon.DiskScanResult;
 import io.mirrorctl.node.daemon.DiskScanResult.Outcome;
 import io.mirrorctl.node.daemon.NodeRequest;

@@ -1,11 +1,11 @@
 package io.mirrorctl.node.daemon.why;
 
+import io.mirrorctl.cluster.ClusterArray;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.resync.SyncProgress;
-import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.ha.ForwardedCommandWait;
 import io.mirrorctl.node.answer.CommandException;

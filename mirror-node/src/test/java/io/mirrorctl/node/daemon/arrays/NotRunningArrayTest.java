@@ -2,11 +2,11 @@ package io.mirrorctl.node.daemon.arrays;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.dlm.reconcile.ArrayReconciler;
-import io.mirrorctl.dlm.reconcile.ArrayState;
-import io.mirrorctl.dlm.reconcile.ArrayState.StartFailure;
-import io.mirrorctl.dlm.reconcile.DesiredArray;
-import io.mirrorctl.dlm.reconcile.DesiredArray.Source;
+import io.mirrorctl.cluster.reconcile.ArrayReconciler;
+import io.mirrorctl.cluster.reconcile.ArrayState;
+import io.mirrorctl.cluster.reconcile.ArrayState.StartFailure;
+import io.mirrorctl.cluster.reconcile.DesiredArray;
+import io.mirrorctl.cluster.reconcile.DesiredArray.Source;
 import io.mirrorctl.node.daemon.arrays.NotRunningArray.Cause;
 import java.io.IOException;
 import java.util.List;

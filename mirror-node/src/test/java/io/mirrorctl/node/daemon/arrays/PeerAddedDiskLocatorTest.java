@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import com.google.common.primitives.ImmutableIntArray;
+import io.mirrorctl.cluster.PeerAddedDiskFinder;
 import io.mirrorctl.core.array.ArrayCreation;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
@@ -16,7 +17,6 @@ import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockCodec;
 import io.mirrorctl.core.format.SuperblockReadResult;
-import io.mirrorctl.dlm.cluster.PeerAddedDiskFinder;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.disks.MemberDiskScanner;

@@ -2,13 +2,13 @@ package io.mirrorctl.node.daemon.disks;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.cluster.reconcile.DesiredArray;
 import io.mirrorctl.core.array.NewFiles;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.Superblock;
-import io.mirrorctl.dlm.reconcile.DesiredArray;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
