@@ -11,6 +11,7 @@ import io.mirrorctl.core.simulation.SimOperation;
 import io.mirrorctl.nbd.DiskOperationGate;
 import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.RawClient;
+import java.io.IOException;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.concurrent.CountDownLatch;
@@ -73,7 +74,10 @@ class AsyncSessionTest {
    * Makes subsequent submit calls block until they are released. Returns a latch that signals the
    * first blocked call.
    */
-  private CountDownLatch freeze() {
+  private CountDownLatch freeze(RawClient client) throws IOException {
+    // A client's first write waits for the right to write, so it is not part of a batch.
+    client.send(write(99, SIZE - 4096, 1));
+    assertThat(client.error(99)).isZero();
     var held = new CountDownLatch(1);
     batched.submitting =
         () -> {
@@ -86,8 +90,8 @@ class AsyncSessionTest {
   @Test
   void aRequestBehindABatchDoesNotWaitForItsSubmit() throws Exception {
     start(8);
-    CountDownLatch held = freeze();
     try (RawClient client = server.client("vol", true)) {
+      CountDownLatch held = freeze(client);
       client.send(
           Bytes.concat(
               write(1, 0, 1), RawClient.request(0, NbdProtocolConstants.CMD_FLUSH, 2, 0, 0)));
@@ -102,9 +106,9 @@ class AsyncSessionTest {
   @Test
   void aRequestBehindABatchIsAbandonedWithItsConnection() throws Exception {
     start(0);
-    CountDownLatch held = freeze();
     try (RawClient client = server.client("vol", true);
         var threads = Executors.newSingleThreadExecutor()) {
+      CountDownLatch held = freeze(client);
       client.send(
           Bytes.concat(
               write(1, 0, 1),
