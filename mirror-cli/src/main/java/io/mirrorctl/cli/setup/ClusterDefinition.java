@@ -14,7 +14,6 @@ import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.cluster.ZooKeeperLocation;
 import java.io.IOException;
-import java.nio.charset.CharacterCodingException;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.Comparator;
@@ -83,7 +82,7 @@ record ClusterDefinition(
   /** Reads a cluster file. */
   static ClusterDefinition read(Path file) throws CommandException {
     try {
-      ClusterDefinition cluster = ClusterFileParser.parse(SizeLimitedFileIo.readUnicode(file));
+      ClusterDefinition cluster = ClusterFileParser.parse(SizeLimitedFileIo.read(file));
       for (CertificateAuthority key : cluster.keys().accepted()) {
         var _ = key.certificate();
       }
@@ -92,11 +91,7 @@ record ClusterDefinition(
       throw new CommandException(
           ExitCode.USAGE,
           "cannot use %s as a cluster file: %s; copy /etc/mirrorctl/NAME.cluster from a host of the cluster"
-              .formatted(
-                  file,
-                  e instanceof CharacterCodingException
-                      ? "it is neither UTF-8 nor UTF-16"
-                      : CommandFailure.of(e).text()),
+              .formatted(file, CommandFailure.of(e).text()),
           e);
     }
   }

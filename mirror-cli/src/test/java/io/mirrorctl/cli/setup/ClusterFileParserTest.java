@@ -2,6 +2,7 @@ package io.mirrorctl.cli.setup;
 
 import static java.nio.charset.StandardCharsets.UTF_16;
 import static java.nio.charset.StandardCharsets.UTF_16LE;
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatIOException;
 
@@ -37,13 +38,28 @@ class ClusterFileParserTest {
     text = VersionedJsonCodec.encode(cluster);
   }
 
-  @Test
-  void linesMayBeWrappedAtAnyWidth() throws IOException {
-    for (int width = 1; width <= 80; width++) {
-      String wrapped = String.join(" \r\n  ", Splitter.fixedLength(width).split(text));
+  private static ClusterDefinition parse(String content) throws IOException {
+    return ClusterFileParser.parse(content.getBytes(UTF_8));
+  }
 
-      assertThat(ClusterFileParser.parse(wrapped)).as("width %d", width).isEqualTo(cluster);
-    }
+  @Test
+  void linesMayBeBrokenBetweenValues() throws IOException {
+    assertThat(parse(text.replace(",", ", \r\n  "))).isEqualTo(cluster);
+  }
+
+  @Test
+  void aWrappedOrTruncatedKeyIsReportedWithItsLine() {
+    int middle = text.indexOf(cluster.authority().keyStore()) + 100;
+    String start = "# lab\n" + text.substring(0, middle);
+
+    assertThatIOException()
+        .isThrownBy(() -> parse(start + "\n" + text.substring(middle)))
+        .withMessage("line 2 is neither valid JSON nor a comment, or has been wrapped")
+        .withNoCause();
+    assertThatIOException()
+        .isThrownBy(() -> parse(start))
+        .withMessage("the file ends too early, in line 2")
+        .withNoCause();
   }
 
   @Test
@@ -53,7 +69,7 @@ class ClusterFileParserTest {
             + text.replace("\"tls\"", "# secure\n\"tls\"")
             + "# end";
 
-    assertThat(ClusterFileParser.parse(commented)).isEqualTo(cluster);
+    assertThat(parse(commented)).isEqualTo(cluster);
   }
 
   @Test
@@ -83,9 +99,7 @@ class ClusterFileParserTest {
     assertThat(text).contains(before);
     String damaged = text.replace(before, after.replace('~', '\n'));
 
-    assertThatIOException()
-        .isThrownBy(() -> ClusterFileParser.parse(damaged))
-        .withMessageContaining(named);
+    assertThatIOException().isThrownBy(() -> parse(damaged)).withMessageContaining(named);
   }
 
   @Test
@@ -102,7 +116,7 @@ class ClusterFileParserTest {
         damaged.delete(at, at + 1 + random.nextInt(200));
       }
       try {
-        ClusterDefinition _ = ClusterFileParser.parse(damaged.toString());
+        ClusterDefinition _ = parse(damaged.toString());
       } catch (IOException e) {
         for (String part :
             Splitter.fixedLength(12).split(key.substring(0, key.length() / 12 * 12))) {
