@@ -42,7 +42,7 @@ public final class MovedHosts {
   public static InetAddress[] resolve(String host) throws IOException {
     InetAddress[] addresses = InetAddress.getAllByName(host);
     if (InetAddresses.isInetAddress(host)) {
-      for (String line : read().replace("\uFEFF", "").lines().toList()) {
+      for (String line : read().lines().toList()) {
         List<String> pair = Splitter.on('=').trimResults().splitToList(line.replaceAll("#.*", ""));
         if (pair.size() == 2
             && pair.stream().allMatch(InetAddresses::isInetAddress)

@@ -9,6 +9,8 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.NoSuchFileException;
 import java.nio.file.Path;
+import java.nio.file.attribute.PosixFileAttributeView;
+import java.nio.file.attribute.PosixFileAttributes;
 import java.nio.file.attribute.PosixFilePermissions;
 import java.util.List;
 import java.util.Optional;
@@ -61,8 +63,13 @@ public record HostSystem(Path root, HostPrograms programs) {
 
   /** Returns the text of a file, or empty if the file does not exist. */
   public Optional<String> read(String file) throws IOException {
+    return readBytes(file).map(bytes -> new String(bytes, UTF_8));
+  }
+
+  /** Returns the bytes of a file, or empty if the file does not exist. */
+  public Optional<byte[]> readBytes(String file) throws IOException {
     try {
-      return Optional.of(new String(SizeLimitedFileIo.read(path(file)), UTF_8));
+      return Optional.of(SizeLimitedFileIo.read(path(file)));
     } catch (NoSuchFileException e) {
       return Optional.empty();
     }
@@ -80,12 +87,31 @@ public record HostSystem(Path root, HostPrograms programs) {
   public void write(String file, String text, String mode) throws IOException {
     Path target = path(file);
     Files.createDirectories(target.getParent());
-    Path staged =
-        path(file + ".new"); // SizeLimitedFileIo writes to this file and keeps its permissions.
-    Files.deleteIfExists(staged);
-    Files.createFile(
-        staged, PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rw-------")));
-    Files.setPosixFilePermissions(staged, PosixFilePermissions.fromString(mode));
+    Files.setPosixFilePermissions(stage(target), PosixFilePermissions.fromString(mode));
     SizeLimitedFileIo.replace(target, text.getBytes(UTF_8));
+  }
+
+  /**
+   * Replaces an existing file atomically and durably. The file keeps its owner and mode, and a
+   * symbolic link stays a link.
+   */
+  public void overwrite(String file, byte[] content) throws IOException {
+    Path target = path(file).toRealPath();
+    PosixFileAttributes old = Files.readAttributes(target, PosixFileAttributes.class);
+    var attributes = Files.getFileAttributeView(stage(target), PosixFileAttributeView.class);
+    attributes.setOwner(old.owner());
+    attributes.setGroup(old.group());
+    attributes.setPermissions(old.permissions());
+    SizeLimitedFileIo.replace(target, content);
+  }
+
+  /**
+   * Creates the temporary file of {@link SizeLimitedFileIo#replace}, which keeps its attributes.
+   */
+  private static Path stage(Path target) throws IOException {
+    Path staged = target.resolveSibling(target.getFileName() + ".new");
+    Files.deleteIfExists(staged);
+    return Files.createFile(
+        staged, PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rw-------")));
   }
 }

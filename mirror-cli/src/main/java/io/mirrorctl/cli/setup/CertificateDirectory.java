@@ -123,7 +123,7 @@ public record CertificateDirectory(Path path) {
     CertificateAuthority authority;
     String pem;
     try {
-      authority = new CertificateAuthority(SizeLimitedFileIo.readText(secret).strip());
+      authority = new CertificateAuthority(SizeLimitedFileIo.readPlainText(secret).strip());
       pem = authority.certificate();
     } catch (IllegalArgumentException | IOException e) {
       throw new CommandException(

@@ -73,7 +73,7 @@ final class EnvironmentSyntax implements SettingsSyntax {
     for (int start = 0; start < text.length(); start = element.end()) {
       checkArgument(
           element.region(start, text.length()).lookingAt(),
-          "systemd ignores line %s, which is not of the form NAME=VALUE, or has a byte order mark",
+          "systemd ignores line %s, which is not of the form NAME=VALUE",
           1 + text.chars().limit(start).filter(c -> c == '\n').count());
       if (element.group("name") != null) {
         assignments.add(element.toMatchResult());

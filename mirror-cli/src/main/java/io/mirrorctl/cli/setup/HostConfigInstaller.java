@@ -1,5 +1,6 @@
 package io.mirrorctl.cli.setup;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static java.util.Objects.requireNonNull;
 
 import com.google.common.collect.Iterables;
@@ -98,7 +99,7 @@ final class HostConfigInstaller {
     var edits = new OperatorEdits(host, generated, settings, lostAddresses);
     Set<String> restarts =
         new TreeSet<>(previous.map(SetupState::pendingRestarts).orElse(List.of()));
-    Map<String, FileContents> writes = findChanges(desired, edits, restarts);
+    Map<String, String> writes = findChanges(desired, edits, restarts);
     edits.notes().forEach(notes);
     Sets.difference(edits.edited(), writes.keySet())
         .forEach(file -> steps.accept(new Step("keep", file)));
@@ -174,7 +175,7 @@ final class HostConfigInstaller {
     var desired = new HostConfigFileGenerator(settings, generatedTlsHosts());
     var edits = new OperatorEdits(host, generated, settings, List.of());
     Set<String> restarts = new TreeSet<>(previous.orElseThrow().pendingRestarts());
-    Map<String, FileContents> writes = findChanges(desired, edits, restarts);
+    Map<String, String> writes = findChanges(desired, edits, restarts);
     edits.notes().forEach(notes);
     var state = new SetupState(settings, desired.files(), desired.units(), List.copyOf(restarts));
     if (!dryRun) {
@@ -188,10 +189,10 @@ final class HostConfigInstaller {
   }
 
   /** Returns the files that must be written, and adds the units that read them to the restarts. */
-  private Map<String, FileContents> findChanges(
+  private Map<String, String> findChanges(
       HostConfigFileGenerator desired, OperatorEdits edits, Set<String> restarts)
       throws IOException {
-    Map<String, FileContents> writes = new LinkedHashMap<>();
+    Map<String, String> writes = new LinkedHashMap<>();
     for (Map.Entry<String, String> file : desired.files().entrySet()) {
       edits
           .update(file.getKey(), file.getValue())
@@ -380,31 +381,31 @@ final class HostConfigInstaller {
    * Writes all files and the setup state. If a write fails, this method restores the previous
    * versions of the files.
    */
-  private void write(Map<String, FileContents> files, SetupState state) throws IOException {
-    Map<String, Optional<FileContents>> replaced = new HashMap<>();
-    replaced.put(SetupState.POOLS, FileContents.read(host, SetupState.POOLS));
+  private void write(Map<String, String> files, SetupState state) throws IOException {
+    Map<String, Optional<byte[]>> replaced = new HashMap<>();
+    replaced.put(SetupState.POOLS, host.readBytes(SetupState.POOLS));
     try {
       if (previous.isEmpty()) {
         replaced.put(HostSystem.SETUP_STATE, Optional.empty());
         state.save(host); // After a crash, the next run must reuse the generated keys.
       }
-      for (Map.Entry<String, FileContents> file : files.entrySet()) {
-        Optional<FileContents> old = FileContents.read(host, file.getKey());
+      for (Map.Entry<String, String> file : files.entrySet()) {
+        Optional<byte[]> old = host.readBytes(file.getKey());
         if (old.isEmpty() && file.getKey().equals(MovedHosts.HOST_FILE)) {
           // Clients that do not run as root need the addresses too.
-          host.write(file.getKey(), file.getValue().text(), "rw-r--r--");
-        } else if (OperatorEdits.syntaxOf(file.getKey()).isPresent()) {
-          file.getValue().write(host, file.getKey());
+          host.write(file.getKey(), file.getValue(), "rw-r--r--");
+        } else if (old.isPresent() && OperatorEdits.syntaxOf(file.getKey()).isPresent()) {
+          host.overwrite(file.getKey(), file.getValue().getBytes(UTF_8));
         } else {
-          host.write(file.getKey(), file.getValue().text()); // Keys must be private.
+          host.write(file.getKey(), file.getValue()); // Keys must be private.
         }
         replaced.put(file.getKey(), old);
       }
       state.save(host);
     } catch (IOException e) {
-      for (Map.Entry<String, Optional<FileContents>> file : replaced.entrySet()) {
+      for (Map.Entry<String, Optional<byte[]>> file : replaced.entrySet()) {
         if (file.getValue().isPresent()) {
-          file.getValue().get().write(host, file.getKey());
+          host.overwrite(file.getKey(), file.getValue().get());
         } else {
           SizeLimitedFileIo.delete(host.path(file.getKey()));
         }

@@ -20,7 +20,7 @@ final class KeyValueSyntax implements SettingsSyntax {
   private static final Pattern LINE =
       Pattern.compile(
           """
-          ^ \uFEFF?+ \\h*+ ( \\p{XDigit}*+ : [\\p{XDigit}:]++ (?= \\h*+ = ) | [^\\s\\#!;=:] [^\\s=:]*+ )
+          ^ \\h*+ ( \\p{XDigit}*+ : [\\p{XDigit}:]++ (?= \\h*+ = ) | [^\\s\\#!;=:] [^\\s=:]*+ )
           \\h*+ [=:]?+ \\h*+ ( (?: \\\\ \\R | . )*+ )
           """,
           Pattern.COMMENTS | Pattern.MULTILINE);

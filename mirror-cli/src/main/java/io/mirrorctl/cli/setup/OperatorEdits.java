@@ -1,6 +1,7 @@
 package io.mirrorctl.cli.setup;
 
 import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
@@ -75,21 +76,21 @@ final class OperatorEdits {
    * @param text the text that is generated for the file now
    * @throws CommandException if the file cannot change without losing a setting of the operator
    */
-  Optional<FileContents> update(String file, String text) throws IOException {
-    Optional<FileContents> found = FileContents.read(host, file);
+  Optional<String> update(String file, String text) throws IOException {
+    Optional<String> found = host.read(file);
     if (found.isEmpty()) {
-      return Optional.of(new FileContents(text));
+      return Optional.of(text);
     }
-    FileContents current = found.get();
-    if (current.text().equals(text)) {
+    String current = found.get();
+    if (current.equals(text)) {
       return Optional.empty();
     }
     Optional<String> before =
         generated.containsKey(file)
             ? Optional.of(generated.get(file))
             : host.read(originalOf(file));
-    if (before.equals(Optional.of(current.text())) || isCopyOfClusterFile(file)) {
-      return Optional.of(new FileContents(text));
+    if (before.equals(Optional.of(current)) || isCopyOfClusterFile(file)) {
+      return Optional.of(text);
     }
     if (before.isEmpty()) {
       throw new CommandException(
@@ -97,8 +98,8 @@ final class OperatorEdits {
           "%s exists and was not written by setup; move it away, and repeat this command"
               .formatted(file));
     }
-    if (isIdentityOfInterruptedMove(file, before.get(), text, current.text())) {
-      return Optional.of(new FileContents(text));
+    if (isIdentityOfInterruptedMove(file, before.get(), text, current)) {
+      return Optional.of(text);
     }
     edited.add(file);
     Optional<SettingsSyntax> syntax = syntaxOf(file);
@@ -106,10 +107,7 @@ final class OperatorEdits {
       checkUnchanged(file, before.get(), text);
       return Optional.empty();
     }
-    String merged = merge(file, syntax.get(), before.get(), text, current.text());
-    return merged.equals(current.text())
-        ? Optional.empty()
-        : Optional.of(new FileContents(merged, current.encoding()));
+    return merge(file, syntax.get(), before.get(), text).filter(next -> !next.equals(current));
   }
 
   /** A run that was interrupted before it saved its state has issued a key that nothing records. */
@@ -131,21 +129,23 @@ final class OperatorEdits {
     }
   }
 
-  private String merge(
-      String file, SettingsSyntax syntax, String before, String after, String current)
-      throws CommandException {
+  /** Returns the merged text, or empty if the file is invalid but needs no change. */
+  private Optional<String> merge(String file, SettingsSyntax syntax, String before, String after)
+      throws IOException {
     SettingsMerge merge;
     try {
-      merge = new SettingsMerge(syntax, before, after, current);
+      merge =
+          new SettingsMerge(
+              syntax, before, after, SizeLimitedFileIo.readPlainText(host.path(file)));
       for (String lost : lostAddresses) {
         merge.moveListeners(lost, settings.self().address());
       }
-    } catch (IllegalArgumentException e) {
+    } catch (IllegalArgumentException | SizeLimitedFileIo.UnusableTextException e) {
       if (!before.equals(after)) {
         throw refusal(file, String.valueOf(e.getMessage()));
       }
       notes.add("%s needs a correction: %s".formatted(file, e.getMessage()));
-      return current;
+      return Optional.empty();
     }
     if (!merge.conflicts().isEmpty()) {
       throw refusal(file, String.join(". Also, ", merge.conflicts()));
@@ -162,7 +162,7 @@ final class OperatorEdits {
                     .formatted(file, old, next));
           }
         });
-    return merge.text();
+    return Optional.of(merge.text());
   }
 
   private static long count(String address, String text) {

@@ -41,8 +41,7 @@ interface SettingsSyntax {
   }
 
   static int lineStart(String text, int offset) {
-    int start = text.lastIndexOf('\n', offset - 1) + 1;
-    return start == 0 && text.startsWith("\uFEFF") ? 1 : start;
+    return text.lastIndexOf('\n', offset - 1) + 1;
   }
 
   /** Returns the offset after the line break that ends a line, or else the length of the text. */

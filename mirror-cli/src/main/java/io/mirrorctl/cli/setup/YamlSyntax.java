@@ -97,7 +97,6 @@ final class YamlSyntax implements SettingsSyntax {
   /** A parsed text. */
   private static final class Document {
     private final String text;
-    private final int origin;
     private final Map<String, Entry> entries = new LinkedHashMap<>();
 
     /** The text with x for each character of a scalar, and # for each one of a comment. */
@@ -108,11 +107,9 @@ final class YamlSyntax implements SettingsSyntax {
 
     Document(String text) {
       this.text = text;
-      origin = text.startsWith("\uFEFF") ? 1 : 0;
       outline = new StringBuilder(text);
       end = text.length();
-      try (var parser =
-          (YAMLParser) YAML.createParser(ObjectReadContext.empty(), text.substring(origin))) {
+      try (var parser = (YAMLParser) YAML.createParser(ObjectReadContext.empty(), text)) {
         if (parser.nextToken() != null) {
           readEntries(parser);
         }
@@ -188,7 +185,7 @@ final class YamlSyntax implements SettingsSyntax {
 
     /** The parser counts code points. */
     private int offset(TokenStreamLocation location) {
-      return text.offsetByCodePoints(origin, (int) location.getCharOffset());
+      return text.offsetByCodePoints(0, (int) location.getCharOffset());
     }
 
     int previous(char punctuation, int offset) {

@@ -79,8 +79,7 @@ class SettingsMergeTest {
           """)
   void yaml(String before, String after, String edited, String expected) {
     check("node.yaml", "\n", "", before, after, edited, expected);
-    check("node.yaml", "\n", "\uFEFF", before, after, edited, expected);
-    check("node.yaml", "\r\n", "\uFEFF# 😀 é\r\n", before, after, edited, expected);
+    check("node.yaml", "\r\n", "# 😀 é\r\n", before, after, edited, expected);
   }
 
   @ParameterizedTest
@@ -116,7 +115,7 @@ class SettingsMergeTest {
           """)
   void keysAndValues(String before, String after, String edited, String expected) {
     check("zoo.cfg", "\n", "", before, after, edited, expected);
-    check("zoo.cfg", "\r\n", "\uFEFF# é\r\n", before, after, edited, expected);
+    check("zoo.cfg", "\r\n", "# é\r\n", before, after, edited, expected);
   }
 
   @ParameterizedTest

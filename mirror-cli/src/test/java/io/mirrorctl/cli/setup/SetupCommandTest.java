@@ -1,7 +1,7 @@
 package io.mirrorctl.cli.setup;
 
 import static java.nio.charset.StandardCharsets.ISO_8859_1;
-import static java.nio.charset.StandardCharsets.UTF_16LE;
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.base.Splitter;
@@ -332,43 +332,57 @@ class SetupCommandTest {
     Machine h1 = firstHost("--disk " + disk("sdb"));
     Path cluster = Files.copy(h1.path(CLUSTER), directory.resolve("copy"));
     String edited =
-        "\uFEFFhttp: ':9809' # é\r\n"
+        "http: ':9809' # é\r\n"
             + Files.readString(h1.path(NODE))
                 .replace("allow: [", "allow: [198.51.100.0/24, ")
                 .replace("\n", "\r\n")
             + "iscsi:\r\n- 192.0.2.1";
-    Path linked = Files.writeString(directory.resolve("linked.yaml"), edited, UTF_16LE);
+    Path linked = Files.writeString(directory.resolve("linked.yaml"), edited);
     Files.setPosixFilePermissions(linked, PosixFilePermissions.fromString("rw-r-----"));
     Files.delete(h1.path(NODE));
     Files.createSymbolicLink(h1.path(NODE), linked);
     String zoo = Files.readString(h1.path(ZOO)) + "# é\ntickTime=700";
-    Files.writeString(h1.path(ZOO), zoo, ISO_8859_1);
+    Files.writeString(h1.path(ZOO), zoo);
     String env = Files.readString(h1.path(DISK)).replace("--name", "--http :9810 --name");
     Files.writeString(h1.path(DISK), env);
 
     assertThat(h1.setup(0, "")).contains("keep    " + NODE, "700");
     assertThat(h1.system.commands).isEmpty();
     h1.setup(0, "--hosts h1,h3,h4 --dry-run");
-    assertThat(linked).content(UTF_16LE).isEqualTo(edited);
+    assertThat(linked).content(UTF_8).isEqualTo(edited);
 
     assertThat(h1.setup(0, "--hosts h1,h3,h4")).contains("merge   " + NODE);
     assertThat(h1.system.commands).contains("restart --no-block mirrorctl@node.service");
     String moved = edited.replace("192.0.2.2", "192.0.2.4");
-    assertThat(linked).content(UTF_16LE).isEqualTo(moved);
+    assertThat(linked).content(UTF_8).isEqualTo(moved);
     assertThat(PosixFilePermissions.toString(Files.getPosixFilePermissions(linked)))
         .isEqualTo("rw-r-----");
     assertThat(h1.path(ZOO))
-        .content(ISO_8859_1)
+        .content(UTF_8)
         .isEqualTo(zoo.replace("192.0.2.2", "192.0.2.4") + "\nrefusedHosts=h2\n");
     assertThat(h1.path(DISK)).content().isEqualTo(env.replace("192.0.2.2", "192.0.2.4"));
 
     h1.system.active.clear();
     h1.setup(0, "--remove");
-    assertThat(linked).content(UTF_16LE).isEqualTo(moved);
+    assertThat(linked).content(UTF_8).isEqualTo(moved);
     h1.setup(0, "--join " + cluster + " --disk " + directory.resolve("sdb"));
-    assertThat(linked).content(UTF_16LE).isEqualTo(edited);
+    assertThat(linked).content(UTF_8).isEqualTo(edited);
     assertThat(h1.path(DISK)).content().isEqualTo(env);
     assertThat(h1.path(OperatorEdits.originalOf(NODE))).doesNotExist();
+  }
+
+  @Test
+  void aFileThatIsNotPlainUtf8IsNamedAndLeftAlone() throws IOException {
+    Machine h1 = firstHost("");
+    String zoo = Files.readString(h1.path(ZOO));
+
+    Files.writeString(h1.path(ZOO), "\uFEFF" + zoo);
+    assertThat(h1.setup(0, "")).contains(ZOO + " needs a correction: it begins with a byte order");
+    assertThat(h1.setupWithoutChanges(4, "--hosts h1,h3,h4")).contains(ZOO, "byte order mark");
+
+    Files.writeString(h1.path(ZOO), "# é\n" + zoo, ISO_8859_1);
+    assertThat(h1.setup(4, "--hosts h1,h3,h4")).contains(ZOO, "it is not UTF-8 text");
+    assertThat(h1.path(ZOO)).content(ISO_8859_1).isEqualTo("# é\n" + zoo);
   }
 
   @Test

@@ -6,7 +6,6 @@ import java.io.InputStream;
 import java.nio.ByteBuffer;
 import java.nio.channels.FileChannel;
 import java.nio.charset.CharacterCodingException;
-import java.nio.charset.Charset;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -21,8 +20,6 @@ import java.nio.file.StandardOpenOption;
 public final class SizeLimitedFileIo {
   /** The maximum size of a file that can be read. */
   public static final int MAX_BYTES = 1 << 20;
-
-  private static final String BYTE_ORDER_MARK = "\uFEFF";
 
   private SizeLimitedFileIo() {}
 
@@ -53,27 +50,37 @@ public final class SizeLimitedFileIo {
   }
 
   /**
-   * Reads a file that a person may have saved with any editor. The text is UTF-16 if it begins with
-   * the byte order mark of that encoding, and UTF-8 otherwise.
+   * Reads a secret or a settings file as UTF-8. A byte order mark is an error, because it would
+   * silently become part of the secret or of the first key.
    *
-   * @throws CharacterCodingException if the file is in neither encoding
+   * @throws UnusableTextException if the file is not valid UTF-8, or begins with a byte order mark
    * @throws IOException as for {@link #read}
    */
-  public static String readUnicode(Path file) throws IOException {
-    ByteBuffer bytes = ByteBuffer.wrap(read(file));
-    int mark = bytes.remaining() < Character.BYTES ? 0 : bytes.getChar(0);
-    Charset charset =
-        mark == 0xfeff || mark == 0xfffe ? StandardCharsets.UTF_16 : StandardCharsets.UTF_8;
-    return charset.newDecoder().decode(bytes).toString();
+  public static String readPlainText(Path file) throws IOException {
+    String text;
+    try {
+      text = readText(file);
+    } catch (CharacterCodingException _) {
+      throw new UnusableTextException("it is not UTF-8 text");
+    }
+    if (text.startsWith("\uFEFF")) {
+      throw new UnusableTextException("it begins with a byte order mark");
+    }
+    return text;
   }
 
-  /**
-   * Removes any byte order mark and trailing line breaks from a line of text. Editors often add
-   * these characters.
-   */
+  /** Thrown for a file in the wrong encoding. The message neither names nor quotes the file. */
+  public static final class UnusableTextException extends IOException {
+    private static final long serialVersionUID = 1L;
+
+    private UnusableTextException(String cause) {
+      super(cause + "; save it as plain UTF-8");
+    }
+  }
+
+  /** Removes the line breaks at the end of a text. */
   public static String stripLine(String text) {
-    String line = text.startsWith(BYTE_ORDER_MARK) ? text.substring(1) : text;
-    return CharMatcher.anyOf("\r\n").trimTrailingFrom(line);
+    return CharMatcher.anyOf("\r\n").trimTrailingFrom(text);
   }
 
   /**

@@ -1,5 +1,6 @@
 package io.mirrorctl.core.block;
 
+import static java.nio.charset.StandardCharsets.UTF_16;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
@@ -37,10 +38,23 @@ class SizeLimitedFileIoTest {
 
   @Test
   void aLineIsTheSameWhateverEditorSavedIt() {
-    assertThat(List.of("se cret", "se cret\n", "se cret\r\n", "\uFEFFse cret\r\n\r\n"))
+    assertThat(List.of("se cret", "se cret\n", "se cret\r\n", "se cret\r\n\r\n"))
         .extracting(SizeLimitedFileIo::stripLine)
         .containsOnly("se cret");
     assertThat(SizeLimitedFileIo.stripLine("two\nlines\n")).isEqualTo("two\nlines");
+  }
+
+  @Test
+  void plainTextIsUtf8WithoutAByteOrderMark() throws IOException {
+    Path file = Files.writeString(directory.resolve("secret"), "sécret\n");
+    assertThat(SizeLimitedFileIo.readPlainText(file)).isEqualTo("sécret\n");
+
+    Files.writeString(file, "\uFEFFsecret");
+    assertThatThrownBy(() -> SizeLimitedFileIo.readPlainText(file))
+        .hasMessage("it begins with a byte order mark; save it as plain UTF-8");
+    Files.writeString(file, "secret", UTF_16);
+    assertThatThrownBy(() -> SizeLimitedFileIo.readPlainText(file))
+        .hasMessage("it is not UTF-8 text; save it as plain UTF-8");
   }
 
   @Test

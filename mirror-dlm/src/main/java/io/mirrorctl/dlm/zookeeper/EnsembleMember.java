@@ -108,8 +108,7 @@ public final class EnsembleMember implements Closeable {
     var config = new QuorumPeerConfig();
     try {
       var properties = new Properties();
-      properties.load(
-          new StringReader(SizeLimitedFileIo.stripLine(SizeLimitedFileIo.readText(file))));
+      properties.load(new StringReader(SizeLimitedFileIo.readPlainText(file)));
       config.parseProperties(properties);
     } catch (NoSuchFileException e) {
       throw new IllegalArgumentException(file + " does not exist", e);

@@ -28,8 +28,7 @@ public final class EnsemblePorts {
    */
   public static List<String> missingProtections(Path config) throws IOException {
     var ports = new EnsemblePorts();
-    ports.file.load(
-        new StringReader(SizeLimitedFileIo.stripLine(SizeLimitedFileIo.readText(config))));
+    ports.file.load(new StringReader(SizeLimitedFileIo.readPlainText(config)));
     ports.checkClientPorts();
     ports.checkQuorumPorts();
     return List.copyOf(ports.remedies);

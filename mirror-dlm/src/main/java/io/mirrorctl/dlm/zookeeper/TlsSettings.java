@@ -139,10 +139,7 @@ final class TlsSettings {
 
   private static TlsFile loadFile(Path file, Optional<Path> password) throws StoreException {
     String text = new String(read(file), StandardCharsets.ISO_8859_1);
-    String secret =
-        password.isPresent()
-            ? SizeLimitedFileIo.stripLine(new String(read(password.get()), StandardCharsets.UTF_8))
-            : "";
+    String secret = password.isPresent() ? readPassword(password.get()) : "";
     return new TlsFile(file, type(file, text), secret, text);
   }
 
@@ -168,10 +165,22 @@ final class TlsSettings {
     try {
       return SizeLimitedFileIo.read(file);
     } catch (IOException e) {
-      throw new StoreException(
-          Kind.FILE_UNUSABLE,
-          "TLS file %s cannot be read: %s".formatted(file, ZooKeeperConnector.describeReadError(e)),
-          e);
+      throw unreadable(file, e);
     }
+  }
+
+  private static String readPassword(Path file) throws StoreException {
+    try {
+      return SizeLimitedFileIo.stripLine(SizeLimitedFileIo.readPlainText(file));
+    } catch (IOException e) {
+      throw unreadable(file, e);
+    }
+  }
+
+  private static StoreException unreadable(Path file, IOException e) {
+    return new StoreException(
+        Kind.FILE_UNUSABLE,
+        "TLS file %s cannot be read: %s".formatted(file, ZooKeeperConnector.describeReadError(e)),
+        e);
   }
 }

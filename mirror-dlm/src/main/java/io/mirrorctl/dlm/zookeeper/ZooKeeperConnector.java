@@ -237,7 +237,7 @@ final class ZooKeeperConnector {
     Path file = options.user().get();
     List<String> lines;
     try {
-      lines = SizeLimitedFileIo.readText(file).strip().lines().toList();
+      lines = SizeLimitedFileIo.readPlainText(file).strip().lines().toList();
     } catch (IOException e) {
       throw new StoreException(
           Kind.FILE_UNUSABLE,

@@ -61,6 +61,16 @@ class TlsSettingsTest {
         file("ca.pfx", "0"), NONE, "has an unrecognized format; use a .pem, .p12 or .jks");
   }
 
+  @Test
+  void aByteOrderMarkDoesNotBecomePartOfAPassword() throws Exception {
+    Path marked = file("marked", "\uFEFF" + Files.readString(password.orElseThrow()));
+
+    assertRefused(
+        new ZooKeeperOptions.Tls(trust, Optional.of(marked), NONE, NONE),
+        marked,
+        "cannot be read: it begins with a byte order mark");
+  }
+
   @ParameterizedTest
   @CsvSource({
     "PRIVATE KEY,         PRIVATE KEY, has no certificate; put key and certificate into one file",

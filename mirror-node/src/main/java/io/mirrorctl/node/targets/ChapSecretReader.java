@@ -8,7 +8,6 @@ import io.mirrorctl.iscsi.IscsiTargetLookup;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
-import java.nio.charset.CharacterCodingException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.PosixFilePermission;
@@ -77,9 +76,9 @@ final class ChapSecretReader {
     }
     String text;
     try {
-      text = SizeLimitedFileIo.readText(file);
-    } catch (CharacterCodingException e) {
-      throw unusable(file, "it is not UTF-8 text; write the secret on its only line");
+      text = SizeLimitedFileIo.readPlainText(file);
+    } catch (SizeLimitedFileIo.UnusableTextException e) {
+      throw unusable(file, String.valueOf(e.getMessage()));
     }
     String secret = SizeLimitedFileIo.stripLine(text);
     int bytes = secret.getBytes(UTF_8).length;

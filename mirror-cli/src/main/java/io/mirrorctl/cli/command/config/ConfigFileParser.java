@@ -51,9 +51,6 @@ final class ConfigFileParser {
     try (YAMLParser parser =
         (YAMLParser) YAML.createParser(ObjectReadContext.empty(), text(file))) {
       return new ConfigFileParser(file, parser).parseDocument();
-    } catch (CharacterCodingException e) {
-      throw new CommandException(
-          ExitCode.USAGE, file + ": is neither UTF-8 nor UTF-16; save it as UTF-8", e);
     } catch (JacksonException e) {
       throw new CommandException(
           ExitCode.USAGE, "%s line %d: invalid YAML: %s".formatted(file, line(e), problem(e)), e);
@@ -62,9 +59,9 @@ final class ConfigFileParser {
 
   private static String text(Path file) throws IOException {
     try {
-      return SizeLimitedFileIo.readUnicode(file);
+      return SizeLimitedFileIo.readText(file);
     } catch (CharacterCodingException e) {
-      throw e;
+      throw new CommandException(ExitCode.USAGE, file + ": is not UTF-8 text; save it as UTF-8", e);
     } catch (FileSystemException e) {
       throw new CommandException(
           ExitCode.FAILED,

@@ -1,7 +1,5 @@
 package io.mirrorctl.cli.command.config;
 
-import static java.nio.charset.StandardCharsets.UTF_16BE;
-import static java.nio.charset.StandardCharsets.UTF_16LE;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
@@ -353,22 +351,21 @@ class NodeConfigFileTest {
   @Test
   void aFileInAnotherEncodingIsRecognized() throws IOException {
     Path file = directory.resolve("node.yaml");
-    Files.writeString(file, "name: käthe\n", StandardCharsets.ISO_8859_1);
+    for (Charset charset : List.of(StandardCharsets.ISO_8859_1, StandardCharsets.UTF_16)) {
+      Files.writeString(file, "name: käthe\n", charset);
 
-    assertThat(Cli.run("node", "--config", file).err())
-        .contains("node.yaml: is neither UTF-8 nor UTF-16; save it as UTF-8");
+      assertThat(Cli.run("node", "--config", file).err())
+          .contains("node.yaml: is not UTF-8 text; save it as UTF-8");
+    }
   }
 
   @Test
   void aFileSavedOnWindowsIsRead() throws IOException {
-    for (Charset charset : List.of(UTF_16LE, UTF_16BE, UTF_8)) {
-      Path file = directory.resolve("node.yaml");
-      Files.write(file, "\ufeffname: käthe\r\ndisks: /a\r\n".getBytes(charset));
+    Path file = directory.resolve("node.yaml");
+    Files.writeString(file, "\ufeffname: käthe\r\ndisks: /a\r\n", UTF_8);
 
-      assertThat(NodeConfigFile.read(file, node()).argumentsNotOverridden(_ -> false))
-          .as(charset.name())
-          .containsExactly("--name=käthe");
-    }
+    assertThat(NodeConfigFile.read(file, node()).argumentsNotOverridden(_ -> false))
+        .containsExactly("--name=käthe");
   }
 
   @Test

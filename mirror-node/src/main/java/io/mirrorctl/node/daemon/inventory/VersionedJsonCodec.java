@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon.inventory;
 
-import io.mirrorctl.core.block.SizeLimitedFileIo;
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import io.mirrorctl.node.daemon.ControlSocketJsonSettings;
 import java.io.IOException;
 import tools.jackson.core.JacksonException;
@@ -36,7 +37,7 @@ public final class VersionedJsonCodec {
   /** Returns whether a text is a record of the given version that has the given key. */
   static boolean matches(String text, int version, String key) {
     try {
-      JsonNode tree = ControlSocketJsonSettings.MAPPER.readTree(SizeLimitedFileIo.stripLine(text));
+      JsonNode tree = ControlSocketJsonSettings.MAPPER.readTree(text.getBytes(UTF_8));
       return tree.path(VERSION).isInt()
           && tree.path(VERSION).intValue() == version
           && tree.has(key);
@@ -47,8 +48,7 @@ public final class VersionedJsonCodec {
 
   static <T extends Record> T decode(String text, Class<T> type, int version) throws IOException {
     try {
-      if (ControlSocketJsonSettings.MAPPER.readTree(SizeLimitedFileIo.stripLine(text))
-              instanceof ObjectNode tree
+      if (ControlSocketJsonSettings.MAPPER.readTree(text.getBytes(UTF_8)) instanceof ObjectNode tree
           && tree.path(VERSION).isInt()) {
         if (tree.remove(VERSION).intValue() != version) {
           throw new IOException("the record was written by a later release");
