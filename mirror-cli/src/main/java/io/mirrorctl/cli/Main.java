@@ -22,6 +22,8 @@ public final class Main {
     }
     OutOfMemoryExitHandler.install();
     LogSetup.enable();
+    // Otherwise, the JVM prints a four-line warning about Netty that users cannot act on.
+    System.getProperties().putIfAbsent("io.netty.noUnsafe", "true");
     if (outlivesUpgrades(List.of(args))) {
       InstalledFilePinner.pin(Env.system());
       HeapTrimmer.install(Env.system());

@@ -48,8 +48,6 @@ record KeyRecordAccess(HostSystem host, HostNetwork network, Subcommand.Root roo
     if (options.isEmpty()) {
       options = root.clusterOf(host.path("/etc/mirrorctl/node.yaml"));
     }
-    // This property avoids a deprecation warning from the JVM.
-    System.setProperty("io.netty.noUnsafe", "true");
     try (Loop loop =
         Env.system()
             .loops()

@@ -66,8 +66,6 @@ public final class OrderShutdownCommand extends Subcommand {
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
-    // This property avoids a deprecation warning from the JVM.
-    System.setProperty("io.netty.noUnsafe", "true");
     if (!Files.isDirectory(directory)) {
       throw usage("%s is not a directory; start the service mirrorctl-shutdown instead", directory);
     }

@@ -37,8 +37,6 @@ final class ClusterConnection implements AutoCloseable {
 
   /** Creates a connection that is opened when it is first used. */
   ClusterConnection(ZooKeeperOptions options, Env env) {
-    // This property avoids a deprecation warning from the JVM.
-    System.setProperty("io.netty.noUnsafe", "true");
     this.options = options;
     this.loop =
         env.loops()

@@ -288,9 +288,6 @@ final class ClusterOptions {
     if (trustStore.isEmpty()) {
       return options;
     }
-    // Without this property, the JVM prints a four-line warning about Netty that users cannot act
-    // on.
-    System.setProperty("io.netty.noUnsafe", System.getProperty("io.netty.noUnsafe", "true"));
     return options.withTls(
         new ZooKeeperOptions.Tls(trustStore.get(), trustStorePassword, keyStore, keyStorePassword));
   }

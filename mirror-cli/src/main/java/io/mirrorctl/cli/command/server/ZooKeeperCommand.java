@@ -67,8 +67,6 @@ public final class ZooKeeperCommand extends Subcommand {
     if (check) {
       return checkFile(console);
     }
-    // This property avoids a deprecation warning from the JVM.
-    System.setProperty("io.netty.noUnsafe", "true");
     System.setProperty(SERVER_LOG_PROPERTY, "true");
     EnsembleMember member;
     try {
