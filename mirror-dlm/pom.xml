@@ -34,7 +34,8 @@
       <groupId>org.apache.zookeeper</groupId>
       <artifactId>zookeeper</artifactId>
     </dependency>
-    <!-- Only ZooKeeper uses Netty. Without these entries, an application would get ZooKeeper's older version. -->
+    <!-- In this module, only ZooKeeper uses Netty. Without these entries,
+         an application would get ZooKeeper's older version. -->
     <dependency>
       <groupId>io.netty</groupId>
       <artifactId>netty-handler</artifactId>

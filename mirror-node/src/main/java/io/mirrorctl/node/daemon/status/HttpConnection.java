@@ -1,48 +1,64 @@
 package io.mirrorctl.node.daemon.status;
 
-import static java.nio.charset.StandardCharsets.US_ASCII;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.mirrorctl.core.env.Env;
+import io.netty.buffer.ByteBuf;
+import io.netty.buffer.Unpooled;
+import io.netty.channel.ChannelHandlerContext;
+import io.netty.channel.SimpleChannelInboundHandler;
+import io.netty.channel.socket.SocketChannel;
+import io.netty.handler.codec.http.DefaultHttpResponse;
+import io.netty.handler.codec.http.HttpMethod;
+import io.netty.handler.codec.http.HttpRequest;
+import io.netty.handler.codec.http.HttpRequestDecoder;
+import io.netty.handler.codec.http.HttpResponseEncoder;
+import io.netty.handler.codec.http.HttpResponseStatus;
+import io.netty.handler.codec.http.HttpVersion;
 import java.io.IOException;
-import java.io.InputStream;
 import java.lang.System.Logger.Level;
-import java.net.Socket;
+import java.time.Duration;
 import java.util.Map;
 import java.util.Optional;
-import java.util.concurrent.ScheduledFuture;
-import java.util.concurrent.TimeUnit;
+import java.util.concurrent.Future;
+import java.util.concurrent.RejectedExecutionException;
 
 /**
  * One client connection of an {@link HttpEndpoint}. A connection carries one request and one
  * response. The response may be a stream that lasts for as long as the client stays connected.
+ *
+ * <p>Threading: the event loop reads the request, and a thread from {@link Env#io} responds.
  */
-final class HttpConnection {
-  private static final System.Logger LOG = System.getLogger(HttpConnection.class.getName());
+final class HttpConnection extends SimpleChannelInboundHandler<HttpRequest> {
+  /** The time for which a request might still be in transit after the client has connected. */
+  static final long REQUEST_GRACE_MILLIS = 100;
 
   /** The time after which a connection counts as idle if the client has not read the response. */
   private static final long READ_GRACE_MILLIS = 1_000;
 
-  private final Socket socket;
+  /** The maximum size of a request line, and of a header. */
+  private static final int MAX_BYTES = 16 << 10;
+
+  private static final System.Logger LOG = System.getLogger(HttpConnection.class.getName());
+
+  private final SocketChannel channel;
+  private final RequestHandler handler;
   private final Env env;
-  private final long acceptedMillis;
+  private volatile Future<?> timeout;
+  private volatile long idleFromMillis;
 
-  /**
-   * True if the server is processing the client's request, and false if the server is waiting for
-   * the client.
-   */
-  private volatile boolean responding;
-
-  /** Whether the response is a stream. */
-  private volatile boolean streaming;
-
-  /** The time at which the server began to send the response. */
-  private volatile long sendStartMillis = Long.MAX_VALUE;
-
-  HttpConnection(Socket socket, Env env) {
-    this.socket = socket;
+  /** Starts to serve a channel that has not read anything yet. */
+  HttpConnection(SocketChannel channel, RequestHandler handler, Env env) {
+    this.channel = channel;
+    this.handler = handler;
     this.env = env;
-    this.acceptedMillis = env.millis();
+    idleFromMillis = env.millis() + REQUEST_GRACE_MILLIS;
+    timeout = scheduleTimeout();
+    channel.pipeline().addLast(newDecoder(), new HttpResponseEncoder(), this);
+  }
+
+  static HttpRequestDecoder newDecoder() {
+    return new HttpRequestDecoder(MAX_BYTES, MAX_BYTES, MAX_BYTES);
   }
 
   /**
@@ -66,26 +82,6 @@ final class HttpConnection {
     static Response text(int status, String text) {
       return of(status, TEXT, text + "\n", Map.of());
     }
-
-    private String head(int length) {
-      var head = new StringBuilder("HTTP/1.1 %d %s\r\n".formatted(status, reason()));
-      head.append("Content-Type: %s\r\n".formatted(contentType));
-      if (bodyStream.isEmpty()) {
-        head.append("Content-Length: %d\r\n".formatted(length));
-      }
-      headers.forEach((name, value) -> head.append("%s: %s\r\n".formatted(name, value)));
-      return head.append("Connection: close\r\n\r\n").toString();
-    }
-
-    private String reason() {
-      return switch (status) {
-        case 200 -> "OK";
-        case 404 -> "Not Found";
-        case 405 -> "Method Not Allowed";
-        case 503 -> "Service Unavailable";
-        default -> "Bad Request";
-      };
-    }
   }
 
   /** A stream of text that continues for as long as the client stays connected. */
@@ -95,124 +91,101 @@ final class HttpConnection {
     String next() throws InterruptedException;
   }
 
-  /** Produces the response to a request. */
+  /** Produces the response to a request, which may be malformed. It may block. */
   interface RequestHandler {
     Response handle(HttpRequest request) throws IOException;
   }
 
-  /** Returns the time at which the connection was accepted. */
-  long acceptedMillis() {
-    return acceptedMillis;
+  /**
+   * Returns whether the server was only waiting for the client at the given time: for the rest of
+   * its request, for it to read the response, or for it to disconnect.
+   */
+  boolean isIdleAt(long millis) {
+    return millis >= idleFromMillis;
   }
 
-  /**
-   * Returns whether the server is waiting for the client. The server waits when the request is
-   * incomplete or the client is not reading the response. The server also waits when a client stays
-   * connected after the response, as a streaming client does. The result is false if a request has
-   * arrived but the server has been too busy to read it.
-   */
-  boolean isWaitingForClient() {
-    if (streaming) {
-      return true;
-    }
-    if (responding) {
-      return env.millis() - READ_GRACE_MILLIS >= sendStartMillis;
-    }
+  @Override
+  protected void channelRead0(ChannelHandlerContext context, HttpRequest request) {
+    timeout.cancel(false);
+    idleFromMillis = Long.MAX_VALUE;
+    // Reading the end of the input would close the channel before the response.
+    channel.config().setAutoRead(false);
+    context.pipeline().remove(HttpRequestDecoder.class);
+    env.io().execute(() -> serve(request));
+  }
+
+  private void serve(HttpRequest request) {
     try {
-      return socket.getInputStream().available() == 0;
-    } catch (IOException e) {
-      return true; // The socket is closed.
-    }
-  }
-
-  /**
-   * Reads a request and sends the response. The client timeout applies separately to each of the
-   * two steps.
-   */
-  void serve(RequestHandler handler) {
-    try (socket) {
-      HttpRequest request;
-      Response response;
-      ScheduledFuture<?> timeout = scheduleTimeout();
-      try {
-        request = HttpRequest.read(socket.getInputStream());
-        responding = true;
-        response = handler.handle(request);
-      } catch (HttpRequest.MalformedRequestException e) {
-        request = new HttpRequest("", "", "", "");
-        response = Response.text(400, e.getMessage());
-      } finally {
-        timeout.cancel(false);
-      }
-      sendResponse(response, !request.method().equals("HEAD"));
-    } catch (IOException e) {
-      // The client has disconnected or is too slow.
-      LOG.log(Level.DEBUG, "http: {0}", e.getMessage());
+      respond(handler.handle(request), !request.method().equals(HttpMethod.HEAD));
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
-    } catch (RuntimeException | Error e) {
-      LOG.log(Level.ERROR, "an HTTP request failed because of a bug", e);
+      close();
+    } catch (IOException | RuntimeException | Error e) {
+      fail(e);
     }
   }
 
-  private void sendResponse(Response response, boolean withBody)
-      throws IOException, InterruptedException {
-    byte[] body = response.body().getBytes(UTF_8);
-    ScheduledFuture<?> timeout = scheduleTimeout();
-    sendStartMillis = env.millis();
-    try {
-      socket.getOutputStream().write(response.head(body.length).getBytes(US_ASCII));
-      if (withBody) {
-        socket.getOutputStream().write(body);
-      }
-      if (!withBody || response.bodyStream().isEmpty()) {
-        socket.shutdownOutput();
-        responding = false;
-        drainInput(socket.getInputStream());
-        return;
-      }
-    } finally {
-      timeout.cancel(false);
+  private void respond(Response response, boolean withBody) throws InterruptedException {
+    ByteBuf body = bytes(response.body());
+    var head =
+        new DefaultHttpResponse(
+            HttpVersion.HTTP_1_1, HttpResponseStatus.valueOf(response.status()));
+    head.headers().set("Content-Type", response.contentType()).set("Connection", "close");
+    response.headers().forEach(head.headers()::set);
+    if (response.bodyStream().isEmpty()) {
+      head.headers().setInt("Content-Length", body.readableBytes());
     }
-    stream(response.bodyStream().get());
+    idleFromMillis = env.millis() + READ_GRACE_MILLIS;
+    var _ = channel.write(head);
+    send(withBody ? body : Unpooled.EMPTY_BUFFER);
+    idleFromMillis = env.millis() + REQUEST_GRACE_MILLIS;
+    while (withBody && response.bodyStream().isPresent() && channel.isActive()) {
+      send(bytes(response.bodyStream().get().next()));
+    }
+    // Closing a socket with unread input would make the client lose the response.
+    var _ = channel.shutdownOutput();
+    channel.config().setAutoRead(true);
   }
 
-  /** Sends a stream until the client disconnects, stops reading or is evicted. */
-  private void stream(ResponseStream bodyStream) throws IOException, InterruptedException {
-    streaming = true;
-    while (true) {
-      byte[] next = bodyStream.next().getBytes(UTF_8);
-      ScheduledFuture<?> timeout = scheduleTimeout();
-      try {
-        socket.getOutputStream().write(next);
-      } finally {
-        timeout.cancel(false);
-      }
-    }
+  private static ByteBuf bytes(String text) {
+    return Unpooled.wrappedBuffer(text.getBytes(UTF_8));
   }
 
-  /**
-   * Discards the remaining input. Closing a socket with unread data would make the client lose the
-   * response.
-   */
-  private static void drainInput(InputStream in) throws IOException {
-    byte[] rest = new byte[HttpRequest.MAX_BYTES];
-    int count = in.read(rest);
-    while (count >= 0) {
-      count = in.read(rest);
+  /** Waits until the data is sent. A failure or the client's timeout closes the channel. */
+  private void send(ByteBuf data) throws InterruptedException {
+    timeout.cancel(false);
+    timeout = scheduleTimeout();
+    if (!channel.writeAndFlush(data).await().isSuccess()) {
+      close();
     }
   }
 
-  private ScheduledFuture<?> scheduleTimeout() {
-    return env.timer().schedule(this::close, HttpEndpoint.CLIENT_TIMEOUT_SECONDS, TimeUnit.SECONDS);
+  private Future<?> scheduleTimeout() {
+    return env.after(Duration.ofSeconds(HttpEndpoint.CLIENT_TIMEOUT_SECONDS), this::close);
   }
 
-  /** Closes the connection immediately. */
+  @Override
+  public void channelInactive(ChannelHandlerContext context) {
+    timeout.cancel(false);
+  }
+
+  @Override
+  public void exceptionCaught(ChannelHandlerContext context, Throwable cause) {
+    fail(cause);
+  }
+
+  private void fail(Throwable cause) {
+    if (cause instanceof IOException || cause instanceof RejectedExecutionException) {
+      // The client has disconnected, or the endpoint has been closed.
+      LOG.log(Level.DEBUG, "http: {0}", cause.getMessage());
+    } else {
+      LOG.log(Level.ERROR, "an HTTP request failed because of a bug", cause);
+    }
+    close();
+  }
+
+  /** Closes the connection without waiting. */
   void close() {
-    try {
-      socket.close();
-    } catch (IOException e) {
-      LOG.log(Level.DEBUG, "http: {0}", e.getMessage());
-    }
+    var _ = channel.close();
   }
 }

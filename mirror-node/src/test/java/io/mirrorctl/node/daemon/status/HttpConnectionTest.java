@@ -4,77 +4,53 @@ import static java.nio.charset.StandardCharsets.US_ASCII;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.base.Ticker;
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
-import java.io.ByteArrayInputStream;
-import java.io.IOException;
-import java.io.InputStream;
-import java.io.OutputStream;
+import io.netty.channel.nio.NioEventLoopGroup;
+import io.netty.channel.socket.nio.NioSocketChannel;
+import java.net.InetAddress;
+import java.net.InetSocketAddress;
 import java.net.Socket;
-import java.util.concurrent.CountDownLatch;
+import java.nio.channels.ServerSocketChannel;
 import java.util.concurrent.TimeUnit;
-import java.util.concurrent.atomic.AtomicLong;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
 
+@Timeout(TestTimeout.SECONDS)
 class HttpConnectionTest {
-  /** The socket of a client that sends a request but does not read the response. */
-  private static final class StalledSocket extends Socket {
-    final CountDownLatch sending = new CountDownLatch(1);
-    private final CountDownLatch closed = new CountDownLatch(1);
-
-    @Override
-    public InputStream getInputStream() {
-      return new ByteArrayInputStream("GET /metrics HTTP/1.1\r\n\r\n".getBytes(US_ASCII));
-    }
-
-    @Override
-    public OutputStream getOutputStream() {
-      return new OutputStream() {
-        @Override
-        public void write(int b) throws IOException {
-          sending.countDown();
-          try {
-            closed.await();
-          } catch (InterruptedException e) {
-            Thread.currentThread().interrupt();
-          }
-          throw new IOException("closed");
-        }
-      };
-    }
-
-    @Override
-    public void close() {
-      closed.countDown();
-    }
-  }
+  /** A response that does not fit into the buffers of a socket. */
+  private static final HttpConnection.Response LARGE =
+      HttpConnection.Response.text(200, "x".repeat(1 << 20));
 
   @Test
   void aClientThatDoesNotReadItsResponseIsEvictedAfterASecond() throws Exception {
-    var millis = new AtomicLong();
     Env system = Env.system();
     Ticker ticker =
         new Ticker() {
           @Override
           public long read() {
-            return TimeUnit.MILLISECONDS.toNanos(millis.get());
+            return 0;
           }
         };
-    var socket = new StalledSocket();
-    var connection =
-        new HttpConnection(
-            socket,
-            new Env(ticker, system.wallClock(), system.random(), system.io(), system.timer()));
-    Thread server =
-        Thread.ofPlatform()
-            .start(() -> connection.serve(_ -> HttpConnection.Response.text(200, "much")));
-    socket.sending.await();
+    var env = new Env(ticker, system.wallClock(), system.random(), system.io(), system.timer());
+    var loop = new NioEventLoopGroup(1, env.io());
+    try (var listener = ServerSocketChannel.open();
+        var client = new Socket()) {
+      listener.bind(new InetSocketAddress(InetAddress.getLoopbackAddress(), 0));
+      client.setReceiveBufferSize(4096);
+      client.connect(listener.getLocalAddress());
+      var channel = new NioSocketChannel(listener.accept());
+      channel.config().setSendBufferSize(4096);
+      var connection = new HttpConnection(channel, _ -> LARGE, env);
+      var _ = loop.register(channel).sync();
 
-    millis.set(999);
-    assertThat(connection.isWaitingForClient()).isFalse();
-    millis.set(1000);
-    assertThat(connection.isWaitingForClient()).isTrue();
+      client.getOutputStream().write("GET /metrics HTTP/1.1\r\n\r\n".getBytes(US_ASCII));
+      assertThat(client.getInputStream().read()).isEqualTo('H');
 
-    connection.close();
-    server.join();
+      assertThat(connection.isIdleAt(999)).isFalse();
+      assertThat(connection.isIdleAt(1000)).isTrue();
+    } finally {
+      var _ = loop.shutdownGracefully(0, 0, TimeUnit.SECONDS).sync();
+    }
   }
 }

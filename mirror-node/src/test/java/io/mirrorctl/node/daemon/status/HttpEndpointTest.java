@@ -300,6 +300,34 @@ class HttpEndpointTest {
   }
 
   @Test
+  void onlyTheFirstRequestOfAConnectionIsAnsweredWhateverFollows() throws Exception {
+    for (String rest : List.of("", "GET /metrics HTTP/1.1\r\n\r\n".repeat(1000))) {
+      try (Socket socket = connect()) {
+        socket.getOutputStream().write(("GET /health HTTP/1.0\r\n\r\n" + rest).getBytes(US_ASCII));
+        socket.shutdownOutput();
+
+        assertThat(new String(socket.getInputStream().readAllBytes(), US_ASCII))
+            .containsOnlyOnce("HTTP/1.1 200 OK")
+            .endsWith("\r\n\r\nok\n");
+      }
+    }
+  }
+
+  @Test
+  void closingDisconnectsViewersAndFreesThePort() throws Exception {
+    try (Socket viewer = connect()) {
+      BufferedReader updates = openLiveFeed(viewer);
+      readUntil("event: now", updates);
+
+      endpoint.close();
+      endpoint = HttpEndpoint.start(endpoint.address(), new FakeSource(), Env.system());
+
+      assertThat(updates.lines().toList()).last().isEqualTo("");
+      assertThat(send("GET", "/health").statusCode()).isEqualTo(200);
+    }
+  }
+
+  @Test
   void aMalformedRequestGetsAnError() throws Exception {
     for (String text :
         List.of(
