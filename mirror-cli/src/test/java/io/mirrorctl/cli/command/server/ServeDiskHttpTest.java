@@ -72,7 +72,8 @@ class ServeDiskHttpTest {
   @Test
   void anEmptyAddressDisablesHttp() {
     // This is how the variable of a container image is switched off.
-    var run = Cli.run("serve-disk", directory.resolve("gone"), "--nbd=127.0.0.1:0", "--http=");
+    String nbd = "--nbd=unix:" + directory.resolve("socket");
+    var run = Cli.run("serve-disk", directory.resolve("gone"), nbd, "--http=");
 
     assertThat(run.err()).contains("gone").doesNotContain("HTTP");
     assertThat(run.code()).isEqualTo(1);
