@@ -2,8 +2,8 @@ package io.mirrorctl.attach;
 
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.host.ExternalProgramRunner;

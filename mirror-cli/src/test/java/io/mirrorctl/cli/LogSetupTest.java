@@ -37,6 +37,16 @@ class LogSetupTest {
     assertThat(logger.isLoggable(System.Logger.Level.INFO)).isFalse();
   }
 
+  @Test
+  void takeoversAreLoggedByDefault() {
+    String logger = "io.mirrorctl.cluster.DeadNodeTakeover";
+
+    assertThat(getClass().getClassLoader().getResource(logger.replace('.', '/') + ".class"))
+        .as("the class of this logger")
+        .isNotNull();
+    assertThat(System.getLogger(logger).isLoggable(System.Logger.Level.INFO)).isTrue();
+  }
+
   /**
    * During an outage, these loggers would log every connection attempt, most of them with a stack
    * trace.

@@ -10,7 +10,7 @@ import io.mirrorctl.volume.replacement.MemberReplacer;
 import io.mirrorctl.volume.replacement.TrashCollector;
 import io.mirrorctl.volume.snapshot.SnapshotReconciler;
 import io.mirrorctl.volume.state.BackgroundSteps;
-import io.mirrorctl.volume.state.MemberSnapshot;
+import io.mirrorctl.volume.state.MemberView;
 import io.mirrorctl.volume.state.PoolListings;
 import io.mirrorctl.volume.state.PoolSurvey;
 import io.mirrorctl.volume.state.RunningVolume;
@@ -146,7 +146,7 @@ public final class VolumeReconciler {
   }
 
   private void pass() throws IOException {
-    VolumeRecords.Snapshot current = refresh();
+    VolumeRecords.View current = refresh();
     boolean isCoordinator = context.host().isCoordinator();
     forgottenSince
         .keySet()
@@ -157,7 +157,7 @@ public final class VolumeReconciler {
     for (VolumeRecord record : current.all()) {
       Optional<RunningVolume> running =
           record.state() == State.READY ? context.host().running(record.uuid()) : Optional.empty();
-      Optional<MemberSnapshot> members = running.map(volume -> MemberSnapshot.of(volume.array()));
+      Optional<MemberView> members = running.map(volume -> MemberView.of(volume.array()));
       members.ifPresent(snapshot ->
           record.memberFiles().stream().filter(file -> !snapshot.isInUse(file)).forEach(lost::add));
       members.ifPresent(snapshot -> replacer.observe(record, snapshot, pools));
@@ -191,7 +191,7 @@ public final class VolumeReconciler {
   }
 
   /** Reads the records if they have changed, and keeps the listings of the pools current. */
-  private VolumeRecords.Snapshot refresh() throws IOException {
+  private VolumeRecords.View refresh() throws IOException {
     long now = context.env().millis();
     long changes = records.changeCount();
     boolean hasChanged = changes != seenChanges;
@@ -201,7 +201,7 @@ public final class VolumeReconciler {
     }
     seenChanges = changes;
     try {
-      VolumeRecords.Snapshot current = records.current();
+      VolumeRecords.View current = records.current();
       if (isDue && (hasChanged || !context.host().pools().isEmpty())) {
         records.readDrainedPools();
         records.readFills(current);
@@ -215,7 +215,7 @@ public final class VolumeReconciler {
     }
   }
 
-  private void requestStep(VolumeRecord record, VolumeRecords.Snapshot current) {
+  private void requestStep(VolumeRecord record, VolumeRecords.View current) {
     if (record.state() == State.CREATING) {
       request(record, () -> whileOwning(record, creator::resolve));
     } else if (record.owner() != VolumeRecord.NO_OWNER) {
@@ -272,7 +272,7 @@ public final class VolumeReconciler {
       return true;
     }
     replacer.reconcile(record, running);
-    MemberSnapshot members = MemberSnapshot.of(running.array());
+    MemberView members = MemberView.of(running.array());
     if (record.sizeBytes() <= members.sizeBytes()
         || members.status().degraded()
         || running.array().incomplete().isSet()) {
@@ -282,15 +282,14 @@ public final class VolumeReconciler {
         record,
         ownership -> {
           long size = ownership.record().sizeBytes();
-          if (size > MemberSnapshot.of(running.array()).sizeBytes()) {
+          if (size > MemberView.of(running.array()).sizeBytes()) {
             grower.grow(ownership, size);
           }
         });
   }
 
   private void requestTrashSteps(
-      VolumeRecords.Snapshot current, PoolListings pools, boolean isCoordinator)
-      throws IOException {
+      VolumeRecords.View current, PoolListings pools, boolean isCoordinator) throws IOException {
     collector.retain(current);
     Map<UUID, Long> unknown = new HashMap<>();
     Map<UUID, List<Trash>> unconditional = new TreeMap<>();
@@ -353,7 +352,7 @@ public final class VolumeReconciler {
             || context
                 .host()
                 .running(record.uuid())
-                .flatMap(running -> MemberSnapshot.of(running.array()).knownDisk(entry.file()))
+                .flatMap(running -> MemberView.of(running.array()).knownDisk(entry.file()))
                 .isEmpty());
   }
 

@@ -2,6 +2,7 @@ package io.mirrorctl.volume;
 
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.MirrorArray;
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.core.pool.PoolFile;
 import io.mirrorctl.core.readd.DiskFailureCause;
 import io.mirrorctl.volume.lifecycle.NamesakeRule;
@@ -9,7 +10,7 @@ import io.mirrorctl.volume.replacement.MemberReplacer;
 import io.mirrorctl.volume.replacement.ReplacedFileRule;
 import io.mirrorctl.volume.replacement.ReplacementRules;
 import io.mirrorctl.volume.replacement.TrashCollector;
-import io.mirrorctl.volume.state.MemberSnapshot;
+import io.mirrorctl.volume.state.MemberView;
 import io.mirrorctl.volume.state.PoolListings;
 import io.mirrorctl.volume.state.RunningVolume;
 import io.mirrorctl.volume.state.VolumeContext;
@@ -24,7 +25,6 @@ import io.mirrorctl.volume.state.VolumeReport.StrayFile;
 import io.mirrorctl.volume.state.VolumeReport.StrayKind;
 import io.mirrorctl.volume.state.VolumeReport.Wait;
 import io.mirrorctl.volume.state.VolumeReport.WaitKind;
-import io.mirrorctl.volume.state.VolumeSizes;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -40,7 +40,7 @@ record VolumeReporter(
   VolumeReport report() {
     Set<VolumeFile> claimed = context.pools().claimedWhenListed();
     PoolListings pools = context.pools().cached();
-    VolumeRecords.Snapshot current = context.records().cached();
+    VolumeRecords.View current = context.records().cached();
     claimed.addAll(context.pools().claimedWhenListed());
     claimed.addAll(current.claimedFiles());
     List<VolumeFile> unclaimed =
@@ -68,7 +68,7 @@ record VolumeReporter(
     if (array.isEmpty()) {
       return new VolumeReport.Volume(record, waits);
     }
-    MemberSnapshot members = MemberSnapshot.of(array.get());
+    MemberView members = MemberView.of(array.get());
     boolean flawed =
         ReplacedFileRule.hasFlaws(array.get())
             || members.failures().containsValue(DiskFailureCause.SOURCE_ERRORS);
@@ -104,7 +104,7 @@ record VolumeReporter(
       VolumeRecord record,
       List<VolumeFile> unclaimed,
       PoolListings pools,
-      VolumeRecords.Snapshot current) {
+      VolumeRecords.View current) {
     List<Wait> waits = new ArrayList<>();
     for (VolumeFile file : NamesakeRule.namesakes(record.name(), record.uuid(), unclaimed)) {
       waits.add(
@@ -126,7 +126,7 @@ record VolumeReporter(
     }
     Optional<MirrorArray> array = context.host().running(record.uuid()).map(RunningVolume::array);
     if (array.isPresent() && !array.get().isReadOnly()) {
-      ReplacementRules rules = replacer.rules(MemberSnapshot.of(array.get()));
+      ReplacementRules rules = replacer.rules(MemberView.of(array.get()));
       waits.addAll(rules.waits(record));
       for (VolumeFile old : rules.due(record)) {
         try {
@@ -139,7 +139,7 @@ record VolumeReporter(
       }
       if (isIdle && record.sizeBytes() > rules.members().sizeBytes()) {
         String detail =
-            "the grow to %s is unfinished".formatted(VolumeSizes.format(record.sizeBytes()));
+            "the grow to %s is unfinished".formatted(ByteSize.format(record.sizeBytes()));
         waits.add(new Wait(WaitKind.GROW_INTERRUPTED, Optional.empty(), Optional.empty(), detail));
       }
     }

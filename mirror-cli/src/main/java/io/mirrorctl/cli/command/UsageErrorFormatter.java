@@ -4,7 +4,7 @@ import com.google.common.collect.ImmutableMap;
 import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.cli.command.base.SizeConverters;
 import io.mirrorctl.cli.command.base.SpellingSuggester;
-import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.core.env.ByteSize;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;

@@ -3,7 +3,7 @@ package io.mirrorctl.cli.demo;
 import io.mirrorctl.cli.command.base.Subcommand;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
 import java.nio.file.Path;

@@ -4,8 +4,8 @@ import static io.mirrorctl.cli.demo.DemoSteps.require;
 import static io.mirrorctl.cli.demo.DemoSteps.seconds;
 
 import io.mirrorctl.cli.output.CommandOutputReport;
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.targets.GeneratedSecret;
 import io.mirrorctl.node.targets.IscsiTargetMultipathMode;

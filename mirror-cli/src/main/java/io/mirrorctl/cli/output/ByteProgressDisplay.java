@@ -1,7 +1,7 @@
 package io.mirrorctl.cli.output;
 
 import com.google.common.base.Ticker;
-import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.core.env.ByteSize;
 import java.util.concurrent.TimeUnit;
 
 /**

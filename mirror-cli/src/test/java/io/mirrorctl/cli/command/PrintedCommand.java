@@ -3,7 +3,7 @@ package io.mirrorctl.cli.command;
 import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.cli.attach.AttachServiceMain;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
-import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
 import java.util.ArrayList;
 import java.util.HashSet;

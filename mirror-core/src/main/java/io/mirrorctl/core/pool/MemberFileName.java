@@ -2,6 +2,7 @@ package io.mirrorctl.core.pool;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import io.mirrorctl.core.format.NameSyntax;
 import java.util.HexFormat;
 import java.util.Optional;
 import java.util.UUID;
@@ -23,13 +24,11 @@ public record MemberFileName(String volume, UUID array, long fileId, boolean tem
     implements Comparable<MemberFileName> {
   private static final String TEMPORARY_SUFFIX = ".tmp";
   static final String UUID_PATTERN = "[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}";
-  static final Pattern VOLUME = Pattern.compile("[A-Za-z0-9][A-Za-z0-9._:-]{0,63}");
   private static final Pattern NAME =
-      Pattern.compile(
-          "(" + VOLUME.pattern() + ")\\.(" + UUID_PATTERN + ")\\.([0-9a-f]{16})(\\.tmp)?");
+      Pattern.compile("(.{1,64})\\.(" + UUID_PATTERN + ")\\.([0-9a-f]{16})(\\.tmp)?");
 
   public MemberFileName {
-    checkArgument(VOLUME.matcher(volume).matches(), "\"%s\" cannot be a volume's name", volume);
+    checkArgument(NameSyntax.isValid(volume), "\"%s\" cannot be a volume's name", volume);
   }
 
   /** Returns a final name with a new file ID. */
@@ -40,7 +39,7 @@ public record MemberFileName(String volume, UUID array, long fileId, boolean tem
   /** Returns the name that a text denotes, or empty if the text is not a member file's name. */
   public static Optional<MemberFileName> tryParse(String text) {
     Matcher name = NAME.matcher(text);
-    return name.matches()
+    return name.matches() && NameSyntax.isValid(name.group(1))
         ? Optional.of(
             new MemberFileName(
                 name.group(1),

@@ -28,6 +28,9 @@ public record PoolSpace(
   /** What the extent maps and other metadata can occupy if every block is an extent of its own. */
   private static final double METADATA_SHARE = 0.03;
 
+  /** The share of a pool that a rollback leaves free for extent maps and other volumes. */
+  private static final double ROLLBACK_RESERVE_SHARE = 0.02;
+
   public PoolSpace {
     checkArgument(
         capacityBytes >= 0 && usedBytes >= 0 && memberBytes >= 0 && promisedBytes >= 0,
@@ -119,6 +122,11 @@ public record PoolSpace(
   /** Returns the amount of data for which rebuilds, imports and copying clones may start. */
   public long roomForNewCopiesBytes() {
     return Math.max(0, (long) (capacityBytes * LIMIT_SHARE) - usedBytes);
+  }
+
+  /** Returns the amount of data that a rollback may add. It is negative if the pool is too full. */
+  public long roomForRollbackBytes() {
+    return (long) (capacityBytes * (1 - ROLLBACK_RESERVE_SHARE)) - usedBytes;
   }
 
   /** Returns the use at which a running copy ends, and leaves the last 5% to the volumes. */

@@ -2,6 +2,7 @@ package io.mirrorctl.core.pool;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import io.mirrorctl.core.format.NameSyntax;
 import java.util.UUID;
 import java.util.random.RandomGenerator;
 
@@ -16,21 +17,8 @@ public record SnapshotId(String volume, String name, UUID uuid) {
   private static final long SCHEDULED_MARK = 0xa070_5c4e_d01e_d5a9L;
 
   public SnapshotId {
-    checkArgument(isValidName(volume), "\"%s\" cannot be a volume's name", volume);
-    checkArgument(isValidName(name), "\"%s\" cannot be a snapshot's name", name);
-  }
-
-  /** Returns whether a text can be the name of a volume or of a snapshot. */
-  public static boolean isValidName(String name) {
-    // Listings check thousands of names, for which MemberFileName.VOLUME is too slow.
-    for (int i = 0; i < name.length(); i++) {
-      char c = name.charAt(i);
-      boolean isAlphanumeric = c < 128 && Character.isLetterOrDigit(c);
-      if (!isAlphanumeric && (i == 0 || "._:-".indexOf(c) < 0)) {
-        return false;
-      }
-    }
-    return !name.isEmpty() && name.length() <= 64;
+    checkArgument(NameSyntax.isValid(volume), "\"%s\" cannot be a volume's name", volume);
+    checkArgument(NameSyntax.isValid(name), "\"%s\" cannot be a snapshot's name", name);
   }
 
   /** Returns a new UUID for a snapshot that a schedule takes. */

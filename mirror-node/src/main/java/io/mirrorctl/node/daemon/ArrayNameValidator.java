@@ -1,6 +1,6 @@
 package io.mirrorctl.node.daemon;
 
-import java.util.regex.Pattern;
+import io.mirrorctl.core.format.NameSyntax;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -8,14 +8,12 @@ import org.jspecify.annotations.Nullable;
  * names and as command-line arguments.
  */
 public final class ArrayNameValidator {
-  private static final Pattern NAME = Pattern.compile("[A-Za-z0-9][A-Za-z0-9._:-]{0,63}");
-  private static final Pattern SNAPSHOT = Pattern.compile(NAME.pattern() + "@" + NAME.pattern());
 
   private ArrayNameValidator() {}
 
   /** Returns whether the string is a valid array name. */
   public static boolean isValid(String name) {
-    return NAME.matcher(name).matches();
+    return NameSyntax.isValid(name);
   }
 
   /**
@@ -24,16 +22,21 @@ public final class ArrayNameValidator {
    * @throws IllegalArgumentException if the argument is not a valid array name
    */
   public static String check(@Nullable String name) {
-    if (name != null && SNAPSHOT.matcher(name).matches()) {
+    if (name != null && namesSnapshot(name)) {
       throw new IllegalArgumentException(
           "%1$s names a snapshot, but this command needs an array or a volume; to make a volume from a snapshot, run mirrorctl create NAME --from %1$s"
               .formatted(name));
     }
-    if (name == null || !NAME.matcher(name).matches()) {
+    if (name == null || !NameSyntax.isValid(name)) {
       throw new IllegalArgumentException(
           "\"%s\" cannot be an array's name: use 1 to 64 letters, digits and . _ : -, starting with a letter or digit"
               .formatted(name));
     }
     return name;
+  }
+
+  private static boolean namesSnapshot(String name) {
+    int at = name.indexOf('@');
+    return at >= 0 && isValid(name.substring(0, at)) && isValid(name.substring(at + 1));
   }
 }

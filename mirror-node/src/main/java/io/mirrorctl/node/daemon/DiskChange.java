@@ -2,7 +2,7 @@ package io.mirrorctl.node.daemon;
 
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.env.Api;
-import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.node.answer.ReportedState.OfArray;
 import io.mirrorctl.node.answer.ReportedState.OfMember;
 import java.util.Optional;

@@ -1,7 +1,7 @@
 package io.mirrorctl.node.daemon;
 
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
-import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.core.env.ByteSize;
 import java.util.Objects;
 import java.util.stream.Stream;
 

@@ -1,6 +1,6 @@
 package io.mirrorctl.node.daemon;
 
-import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.core.env.ByteSize;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;

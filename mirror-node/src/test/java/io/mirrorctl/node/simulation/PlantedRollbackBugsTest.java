@@ -26,7 +26,7 @@ class PlantedRollbackBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "rollback-no-bar: clients are admitted between the undo snapshot and the flag",
-                "node/daemon/volumes/DeletionGuard",
+                "node/daemon/volumes/VolumeUseGuard",
                 "Optional.empty(), true)",
                 "Optional.empty(), false)"),
             "noClientIsAdmittedAfterTheUndoSnapshot",
@@ -34,7 +34,7 @@ class PlantedRollbackBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "rollback-client: a connected client is ignored",
-                "node/daemon/volumes/DeletionGuard",
+                "node/daemon/volumes/VolumeUseGuard",
                 "return user.orElse(\"\");",
                 "return \"\";"),
             "aConnectedClientPreventsARollback",
@@ -46,7 +46,7 @@ class PlantedRollbackBugsTest {
                     "claim.hasActiveHolder()",
                     "false")
                 .with(
-                    "node/daemon/volumes/DeletionGuard",
+                    "node/daemon/volumes/VolumeUseGuard",
                     "return user.orElse(\"\");",
                     "return \"\";"),
             "aReservationPreventsARollback",

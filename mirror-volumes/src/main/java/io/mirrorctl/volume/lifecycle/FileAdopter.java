@@ -9,7 +9,7 @@ import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.Pool;
 import io.mirrorctl.core.pool.PoolException;
 import io.mirrorctl.volume.Volumes;
-import io.mirrorctl.volume.state.MemberSnapshot;
+import io.mirrorctl.volume.state.MemberView;
 import io.mirrorctl.volume.state.PoolInventory;
 import io.mirrorctl.volume.state.PoolListings;
 import io.mirrorctl.volume.state.PoolSurvey;
@@ -61,7 +61,7 @@ public final class FileAdopter {
     PoolSurvey survey = PoolSurvey.take(context);
     boolean hasSuspects =
         survey.suspects().stream().anyMatch(file -> file.fileName().volume().equals(name));
-    VolumeRecords.Snapshot current = hasSuspects ? records.latest() : records.current();
+    VolumeRecords.View current = hasSuspects ? records.latest() : records.current();
     if (current.named(name).filter(record -> record.state() == State.READY).isEmpty()) {
       current = records.latest();
     }
@@ -191,7 +191,7 @@ public final class FileAdopter {
   /** Implements {@link Volumes#adopt}. */
   public Optional<VolumeRecord> adopt(String name, Optional<UUID> wanted) throws IOException {
     PoolSurvey survey = PoolSurvey.take(context);
-    VolumeRecords.Snapshot before = records.latest();
+    VolumeRecords.View before = records.latest();
     Optional<VolumeRecord> existing = before.named(name);
     if (existing.isPresent()) {
       if (wanted.filter(uuid -> !uuid.equals(existing.get().uuid())).isPresent()) {
@@ -303,7 +303,7 @@ public final class FileAdopter {
         context
             .host()
             .running(name.array())
-            .flatMap(running -> MemberSnapshot.of(running.array()).member(file))
+            .flatMap(running -> MemberView.of(running.array()).member(file))
             .isPresent();
     if (isMember) {
       return pool.location(name);

@@ -5,6 +5,7 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.NewVolume;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.core.format.ChecksumKind;
 import io.mirrorctl.core.format.SuperblockArrayName;
 import io.mirrorctl.core.format.VolumeLayout;
@@ -147,7 +148,7 @@ public final class VolumeCreator {
           "a volume named %s already exists, with a size of %s and %d-byte sectors in %s; use another name"
               .formatted(
                   record.name(),
-                  VolumeSizes.format(record.sizeBytes()),
+                  ByteSize.format(record.sizeBytes()),
                   record.sectorBytes(),
                   String.join(", ", labels)));
     }
@@ -224,7 +225,7 @@ public final class VolumeCreator {
       long size,
       Optional<VolumeContent> content,
       PoolSurvey survey,
-      VolumeRecords.Snapshot current)
+      VolumeRecords.View current)
       throws ArrayException {
     String name = request.name();
     checkLimit(name, current);
@@ -269,7 +270,7 @@ public final class VolumeCreator {
   }
 
   /** Refuses a further volume if the limit has been reached. */
-  static void checkLimit(String name, VolumeRecords.Snapshot current) throws ArrayException {
+  static void checkLimit(String name, VolumeRecords.View current) throws ArrayException {
     if (current.all().stream().filter(VolumeRecord::exists).count() >= VolumeLimits.MAX_VOLUMES) {
       throw ArrayException.failed(
           "%s cannot be added, because the limit of %d volumes has been reached; delete a volume first"

@@ -4,7 +4,7 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.volume.Volumes;
 import io.mirrorctl.volume.replacement.TrashCollector;
-import io.mirrorctl.volume.state.MemberSnapshot;
+import io.mirrorctl.volume.state.MemberView;
 import io.mirrorctl.volume.state.PoolListings;
 import io.mirrorctl.volume.state.PoolSurvey;
 import io.mirrorctl.volume.state.VolumeContext;
@@ -163,7 +163,7 @@ public final class VolumeDeleter {
     });
   }
 
-  private void checkStray(VolumeFile file, VolumeRecords.Snapshot current, PoolListings pools)
+  private void checkStray(VolumeFile file, VolumeRecords.View current, PoolListings pools)
       throws ArrayException {
     UUID array = file.fileName().array();
     boolean isListed =
@@ -175,7 +175,7 @@ public final class VolumeDeleter {
         context
             .host()
             .running(array)
-            .flatMap(running -> MemberSnapshot.of(running.array()).member(file))
+            .flatMap(running -> MemberView.of(running.array()).member(file))
             .isPresent();
     if (isListed || isOpen) {
       throw ArrayException.refused(
@@ -185,7 +185,7 @@ public final class VolumeDeleter {
   }
 
   /** Returns the temporary files that the given records do not list. */
-  public static List<VolumeFile> orphans(PoolListings pools, VolumeRecords.Snapshot records) {
+  public static List<VolumeFile> orphans(PoolListings pools, VolumeRecords.View records) {
     List<VolumeFile> temporary = pools.files().filter(file -> file.fileName().temporary()).toList();
     Set<VolumeFile> claimed = temporary.isEmpty() ? Set.of() : records.claimedFiles();
     return temporary.stream().filter(file -> !claimed.contains(file)).toList();
@@ -200,7 +200,7 @@ public final class VolumeDeleter {
    */
   public boolean discardOrphans() throws IOException {
     boolean isComplete = true;
-    VolumeRecords.Snapshot before = records.latest();
+    VolumeRecords.View before = records.latest();
     PoolListings pools = context.pools().refresh();
     for (VolumeFile file : orphans(pools, before)) {
       isComplete &=
@@ -218,7 +218,7 @@ public final class VolumeDeleter {
     return isComplete;
   }
 
-  private void moveToTrash(VolumeFile file, Reason reason, VolumeRecords.Snapshot current)
+  private void moveToTrash(VolumeFile file, Reason reason, VolumeRecords.View current)
       throws IOException {
     MemberFileName name = file.fileName();
     if (records.change(current, name.array(), now -> now.withTrash(file, reason)).isEmpty()) {

@@ -3,12 +3,13 @@ package io.mirrorctl.volume.lifecycle;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.core.pool.MemberFileSize;
 import io.mirrorctl.core.pool.PoolFile;
 import io.mirrorctl.volume.Volumes;
 import io.mirrorctl.volume.snapshot.Snapshots;
 import io.mirrorctl.volume.space.Placement;
-import io.mirrorctl.volume.state.MemberSnapshot;
+import io.mirrorctl.volume.state.MemberView;
 import io.mirrorctl.volume.state.PoolListings;
 import io.mirrorctl.volume.state.VolumeContext;
 import io.mirrorctl.volume.state.VolumeFile;
@@ -64,7 +65,7 @@ public final class VolumeGrower {
     MirrorArray array = context.running(ownership.record()).array();
     // An earlier command may have recorded this grow already.
     boolean isPending =
-        size > MemberSnapshot.of(array).sizeBytes() && size <= ownership.record().sizeBytes();
+        size > MemberView.of(array).sizeBytes() && size <= ownership.record().sizeBytes();
     WorkState state = isPending ? WorkState.CONTINUES : WorkState.ENDED;
     try {
       List<VolumeFile> files = check(ownership.record(), size);
@@ -87,11 +88,11 @@ public final class VolumeGrower {
   /** Refuses a grow that cannot succeed, and otherwise returns the files to extend. */
   private List<VolumeFile> check(VolumeRecord record, long size) throws IOException {
     MirrorArray array = context.running(record).array();
-    MemberSnapshot members = MemberSnapshot.of(array);
+    MemberView members = MemberView.of(array);
     if (size < members.sizeBytes()) {
       throw ArrayException.refused(
           "%s has a size of %s, and a volume cannot shrink; create a smaller volume and copy the data to it"
-              .formatted(record.name(), VolumeSizes.format(members.sizeBytes())));
+              .formatted(record.name(), ByteSize.format(members.sizeBytes())));
     }
     if (size == members.sizeBytes()) {
       return List.of();
@@ -113,7 +114,7 @@ public final class VolumeGrower {
       if (lack.isPresent()) {
         throw ArrayException.failed(
             "%s cannot grow to %s, because %s; choose a smaller --size, or free space in that pool"
-                .formatted(record.name(), VolumeSizes.format(size), lack.get()));
+                .formatted(record.name(), ByteSize.format(size), lack.get()));
       }
     }
     return files;

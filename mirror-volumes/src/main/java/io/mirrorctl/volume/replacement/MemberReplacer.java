@@ -14,7 +14,7 @@ import io.mirrorctl.core.readd.DiskFailureRecord;
 import io.mirrorctl.volume.Volumes;
 import io.mirrorctl.volume.space.CopyAdmission;
 import io.mirrorctl.volume.space.Placement;
-import io.mirrorctl.volume.state.MemberSnapshot;
+import io.mirrorctl.volume.state.MemberView;
 import io.mirrorctl.volume.state.PoolListings;
 import io.mirrorctl.volume.state.RunningVolume;
 import io.mirrorctl.volume.state.VolumeContext;
@@ -96,7 +96,7 @@ public final class MemberReplacer {
   }
 
   /** Forgets the attempts for files that are no longer members. */
-  public void retain(VolumeRecords.Snapshot current) {
+  public void retain(VolumeRecords.View current) {
     retries.retain(current);
     attempts
         .keySet()
@@ -105,7 +105,7 @@ public final class MemberReplacer {
   }
 
   /** Learns how much space the next copy of a running volume needs. This method does not block. */
-  public void observe(VolumeRecord record, MemberSnapshot members, PoolListings pools) {
+  public void observe(VolumeRecord record, MemberView members, PoolListings pools) {
     retries.observe(record, members, pools);
     if (rules(members).isSettled(record)) {
       admission.forget(record.uuid());
@@ -116,7 +116,7 @@ public final class MemberReplacer {
 
   /** Returns the files that are about to be tried again after I/O errors. Does not block. */
   public List<VolumeFile> awaitingRetry(
-      VolumeRecord record, MemberSnapshot members, PoolListings pools) {
+      VolumeRecord record, MemberView members, PoolListings pools) {
     return record.memberFiles().stream()
         .filter(file -> retries.isExpected(file, members, pools))
         .toList();
@@ -126,7 +126,7 @@ public final class MemberReplacer {
     return attempts.getOrDefault(old, FailedAttempts.NONE);
   }
 
-  public ReplacementRules rules(MemberSnapshot members) {
+  public ReplacementRules rules(MemberView members) {
     long now = context.env().millis();
     Map<VolumeFile, Long> since = lostSince;
     return new ReplacementRules(
@@ -164,7 +164,7 @@ public final class MemberReplacer {
       VolumeFile old,
       MirrorArray array,
       PoolListings pools,
-      VolumeRecords.Snapshot current)
+      VolumeRecords.View current)
       throws ArrayException {
     return placement(pools, current)
         .forReplacement(
@@ -181,12 +181,12 @@ public final class MemberReplacer {
         .anyMatch(disk -> file.matches(disk.disk()) && disk.needsFullRebuild());
   }
 
-  private Placement placement(PoolListings pools, VolumeRecords.Snapshot current) {
+  private Placement placement(PoolListings pools, VolumeRecords.View current) {
     return new Placement(pools, current, context.host().cluster().isPresent());
   }
 
   private Placement.Need needOf(
-      VolumeRecord record, MirrorArray array, PoolListings pools, VolumeRecords.Snapshot current)
+      VolumeRecord record, MirrorArray array, PoolListings pools, VolumeRecords.View current)
       throws ArrayException {
     long fileBytes = fileSizeOf(array).bytes();
     long dataBytes = Math.min(fileBytes, admission.expectedBytes(record, pools));
@@ -203,7 +203,7 @@ public final class MemberReplacer {
 
   /** Takes the next automatic step for a volume, if one is due. */
   public void reconcile(VolumeRecord seen, RunningVolume running) throws IOException {
-    ReplacementRules rules = rules(MemberSnapshot.read(running.array()));
+    ReplacementRules rules = rules(MemberView.read(running.array()));
     boolean isOutdated = !rules.updated(seen).equals(seen);
     if (!isOutdated) {
       removeDiscarded(seen, running, rules.members());
@@ -259,7 +259,7 @@ public final class MemberReplacer {
     if (ownership.existing().isEmpty()) {
       return;
     }
-    ReplacementRules rules = rules(MemberSnapshot.read(running.array()));
+    ReplacementRules rules = rules(MemberView.read(running.array()));
     recordDepartures(ownership.record(), running, rules.members());
     for (Copy copy : ownership.record().files()) {
       if (copy.replaces().isPresent() && rules.members().ranOutOfSpace(copy.file())) {
@@ -298,7 +298,7 @@ public final class MemberReplacer {
   }
 
   /** Precedes a change of the files, because a complete array forgets its former members. */
-  private void recordDepartures(VolumeRecord record, RunningVolume running, MemberSnapshot members)
+  private void recordDepartures(VolumeRecord record, RunningVolume running, MemberView members)
       throws IOException {
     DiskFailureRecord failures = running.array().reAdd().failureRecord();
     records.updateDepartures(record.uuid(), known -> known.updated(record, members, failures));
@@ -363,7 +363,7 @@ public final class MemberReplacer {
   }
 
   private boolean hasTurn(
-      VolumeRecord record, ReplacementRules.Step step, VolumeRecords.Snapshot current)
+      VolumeRecord record, ReplacementRules.Step step, VolumeRecords.View current)
       throws IOException {
     long now = context.env().millis();
     // Recorded files must not wait for each other, because none of them would ever be added.
@@ -404,14 +404,14 @@ public final class MemberReplacer {
         || context
             .host()
             .running(record.uuid())
-            .map(running -> MemberSnapshot.of(running.array()))
+            .map(running -> MemberView.of(running.array()))
             .filter(members -> members.isRebuilding() && members.hasSource())
             .isPresent();
   }
 
   /** Removes the discarded files from the array, so that they are closed and never re-added. */
   private static void removeDiscarded(
-      VolumeRecord record, RunningVolume running, MemberSnapshot members) throws IOException {
+      VolumeRecord record, RunningVolume running, MemberView members) throws IOException {
     for (Trash entry : record.trash()) {
       Optional<String> disk = members.knownDisk(entry.file());
       if (entry.reason() == Reason.REPLACED && disk.isPresent() && !members.isInUse(entry.file())) {
@@ -426,7 +426,7 @@ public final class MemberReplacer {
   }
 
   /** Returns the faulty members whose files have been discarded. This method does not block. */
-  public List<String> leftovers(VolumeRecord record, MemberSnapshot members) {
+  public List<String> leftovers(VolumeRecord record, MemberView members) {
     return members.status().members().stream()
         .filter(member -> member.state() instanceof MemberState.Faulty)
         .map(MemberStatus::disk)
@@ -434,7 +434,7 @@ public final class MemberReplacer {
         .toList();
   }
 
-  private boolean isDiscarded(String disk, VolumeRecord record, MemberSnapshot members) {
+  private boolean isDiscarded(String disk, VolumeRecord record, MemberView members) {
     if (record.claimedFiles().anyMatch(file -> file.matches(disk))) {
       return record.trash().stream()
           .anyMatch(entry -> entry.file().matches(disk) && entry.reason() != Reason.KEPT);
@@ -446,7 +446,7 @@ public final class MemberReplacer {
 
   /** Removes the {@link #leftovers} from the array, and returns false if that has to wait. */
   public boolean removeLeftovers(UUID array, RunningVolume running) throws IOException {
-    MemberSnapshot members = MemberSnapshot.of(running.array());
+    MemberView members = MemberView.of(running.array());
     Optional<VolumeRecord> record =
         records.latest().find(array).filter(one -> one.exists() && !records.isBusy(one));
     try {
@@ -464,7 +464,7 @@ public final class MemberReplacer {
       VolumeRecords.Ownership ownership,
       Optional<VolumeFile> old,
       PoolState pool,
-      VolumeRecords.Snapshot current)
+      VolumeRecords.View current)
       throws IOException {
     VolumeRecord record = ownership.record();
     VolumeFile file = context.newFile(record.name(), record.uuid(), pool.pool().uuid());
@@ -486,7 +486,7 @@ public final class MemberReplacer {
         return;
       }
       // The old member may have returned, or an operator may have failed it, in the meantime.
-      VolumeRecord now = rules(MemberSnapshot.read(running.array())).updated(ownership.record());
+      VolumeRecord now = rules(MemberView.read(running.array())).updated(ownership.record());
       if (now.copy(file).isEmpty()) {
         return;
       }
@@ -513,7 +513,7 @@ public final class MemberReplacer {
   /** Discards a new file unless it is in use, so that a later pass chooses a pool again. */
   private void giveUp(VolumeRecords.Ownership ownership, VolumeFile file, RunningVolume running)
       throws IOException {
-    ReplacementRules rules = rules(MemberSnapshot.read(running.array()));
+    ReplacementRules rules = rules(MemberView.read(running.array()));
     if (!rules.members().isInUse(file) && !rules.members().isSpare(file)) {
       recordDepartures(ownership.record(), running, rules.members());
       change(ownership, record -> rules.withoutAttempt(record, file));
@@ -530,7 +530,7 @@ public final class MemberReplacer {
   private void join(VolumeRecords.Ownership ownership, Copy copy, RunningVolume running)
       throws IOException {
     Pool pool = context.pools().usable(copy.file().pool()).pool();
-    MemberSnapshot members = MemberSnapshot.of(running.array());
+    MemberView members = MemberView.of(running.array());
     Optional<MemberStatus> working =
         copy.replaces().filter(members::isInSync).flatMap(members::member);
     ownership.check();
@@ -561,13 +561,13 @@ public final class MemberReplacer {
     try (var ownership = records.own(seen, VolumeRecords.COMMAND_TIMEOUT)) {
       VolumeRecord record = ownership.record();
       Optional<VolumeFile> old = replacedByCommand(record, oldDisk, running);
-      recordDepartures(record, running, MemberSnapshot.of(running.array()));
+      recordDepartures(record, running, MemberView.of(running.array()));
       // As a replacement, the file is discarded and tried again if it runs out of space.
       // A vacancy is always due, so none is recorded while replace-after is off.
       Optional<VolumeFile> vacancy =
           old.isEmpty()
                   && replaceAfter.get().isPresent()
-                  && MemberSnapshot.of(running.array()).hasVacantRole()
+                  && MemberView.of(running.array()).hasVacantRole()
               ? Optional.of(context.newFile(name, record.uuid(), VolumeFile.NO_POOL))
               : Optional.empty();
       Copy copy =
@@ -595,8 +595,8 @@ public final class MemberReplacer {
   /** Returns the file whose place the new file of a command takes. */
   private Optional<VolumeFile> replacedByCommand(
       VolumeRecord record, Optional<String> oldDisk, RunningVolume running) throws IOException {
-    ReplacementRules rules = rules(MemberSnapshot.read(running.array()));
-    MemberSnapshot members = rules.members();
+    ReplacementRules rules = rules(MemberView.read(running.array()));
+    MemberView members = rules.members();
     if (oldDisk.isEmpty()) {
       return record.files().stream()
           .filter(copy -> members.hasVacantRole() && rules.isReplaceable(copy))
@@ -633,7 +633,7 @@ public final class MemberReplacer {
       Optional<String> label,
       RunningVolume running,
       PoolListings pools,
-      VolumeRecords.Snapshot current)
+      VolumeRecords.View current)
       throws ArrayException {
     if (label.isEmpty()) {
       try {
@@ -647,7 +647,7 @@ public final class MemberReplacer {
     PoolState pool =
         placement(pools, current)
             .named(label.get(), needOf(record, running.array(), pools, current));
-    MemberSnapshot members = MemberSnapshot.of(running.array());
+    MemberView members = MemberView.of(running.array());
     for (VolumeFile file : record.memberFiles()) {
       if (file.pool().equals(pool.pool().uuid())
           && !old.equals(Optional.of(file))

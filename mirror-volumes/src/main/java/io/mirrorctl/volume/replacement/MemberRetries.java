@@ -3,7 +3,7 @@ package io.mirrorctl.volume.replacement;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.readd.DiskFailureCause;
-import io.mirrorctl.volume.state.MemberSnapshot;
+import io.mirrorctl.volume.state.MemberView;
 import io.mirrorctl.volume.state.PoolListings;
 import io.mirrorctl.volume.state.VolumeContext;
 import io.mirrorctl.volume.state.VolumeFile;
@@ -49,7 +49,7 @@ final class MemberRetries {
   }
 
   /** Forgets the files that are no longer recorded. */
-  void retain(VolumeRecords.Snapshot current) {
+  void retain(VolumeRecords.View current) {
     if (!retries.isEmpty() || !eligibleSince.isEmpty()) {
       eligibleSince.keySet().retainAll(current.claimedFiles());
       retries.keySet().retainAll(current.claimedFiles());
@@ -102,7 +102,7 @@ final class MemberRetries {
   }
 
   /** Notes which members could be retried. This method does not block. */
-  void observe(VolumeRecord record, MemberSnapshot members, PoolListings pools) {
+  void observe(VolumeRecord record, MemberView members, PoolListings pools) {
     for (VolumeFile file : record.memberFiles()) {
       if (isEligible(file, members, pools)) {
         eligibleSince.putIfAbsent(file, context.env().millis());
@@ -113,13 +113,13 @@ final class MemberRetries {
   }
 
   /** Returns whether a retry is likely soon. Only the maintainer knows how many remain. */
-  boolean isExpected(VolumeFile file, MemberSnapshot members, PoolListings pools) {
+  boolean isExpected(VolumeFile file, MemberView members, PoolListings pools) {
     long now = context.env().millis();
     return isEligible(file, members, pools)
         && now - eligibleSince.getOrDefault(file, now) < EXPECTED_TIME.toMillis();
   }
 
-  private static boolean isEligible(VolumeFile file, MemberSnapshot members, PoolListings pools) {
+  private static boolean isEligible(VolumeFile file, MemberView members, PoolListings pools) {
     return members.cause(file).equals(Optional.of(DiskFailureCause.DISK_ERROR))
         && pools.listed(file).isPresent();
   }

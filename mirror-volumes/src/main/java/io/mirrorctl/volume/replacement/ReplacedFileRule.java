@@ -10,7 +10,7 @@ import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.readd.DiskFailure;
 import io.mirrorctl.volume.state.Departures;
-import io.mirrorctl.volume.state.MemberSnapshot;
+import io.mirrorctl.volume.state.MemberView;
 import io.mirrorctl.volume.state.PoolInventory;
 import io.mirrorctl.volume.state.VolumeFile;
 import io.mirrorctl.volume.state.VolumeRecord;
@@ -107,7 +107,7 @@ public record ReplacedFileRule(ReplacedFile replaced, MirrorArray array, PoolInv
         .allOf(replaced.file())
         .map(left -> own.events() <= left.events() && hasPeerIn(own, left.remaining()))
         .reduce(Boolean::logicalOr)
-        .orElseGet(() -> hasPeerIn(own, MemberSnapshot.of(array).inSyncNumbers()));
+        .orElseGet(() -> hasPeerIn(own, MemberView.of(array).inSyncNumbers()));
   }
 
   private static boolean hasPeerIn(Superblock own, List<Integer> numbers) {
@@ -121,7 +121,7 @@ public record ReplacedFileRule(ReplacedFile replaced, MirrorArray array, PoolInv
     }
     Superblock own = replaced.asMember().orElseThrow();
     List<Integer> peers = peers(own);
-    MemberSnapshot members = MemberSnapshot.of(array);
+    MemberView members = MemberView.of(array);
     boolean hasCurrentPeer = hasPeerIn(own, members.inSyncNumbers());
     List<Integer> companions = new ArrayList<>();
     for (VolumeFile file : record.claimedFiles().toList()) {

@@ -1,7 +1,7 @@
 package io.mirrorctl.volume.replacement;
 
 import io.mirrorctl.core.readd.DiskFailureCause;
-import io.mirrorctl.volume.state.MemberSnapshot;
+import io.mirrorctl.volume.state.MemberView;
 import io.mirrorctl.volume.state.VolumeFile;
 import io.mirrorctl.volume.state.VolumeHost;
 import io.mirrorctl.volume.state.VolumeRecord;
@@ -38,7 +38,7 @@ import java.util.stream.Stream;
  *     pool take the copy
  */
 public record ReplacementRules(
-    MemberSnapshot members,
+    MemberView members,
     Set<UUID> drainedPools,
     Predicate<UUID> isReplaced,
     Optional<Duration> replaceAfter,

@@ -4,7 +4,7 @@ import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.pool.Pool;
 import io.mirrorctl.core.pool.PoolException;
 import io.mirrorctl.volume.state.Departures;
-import io.mirrorctl.volume.state.MemberSnapshot;
+import io.mirrorctl.volume.state.MemberView;
 import io.mirrorctl.volume.state.PoolListings;
 import io.mirrorctl.volume.state.RunningVolume;
 import io.mirrorctl.volume.state.VolumeContext;
@@ -88,7 +88,7 @@ public final class TrashCollector {
   }
 
   /** Forgets the reasons for files that are no longer in the trash. */
-  public void retain(VolumeRecords.Snapshot current) {
+  public void retain(VolumeRecords.View current) {
     if (!keptBecause.isEmpty() || !contents.isEmpty()) {
       contents.keySet().retainAll(current.claimedFiles());
       keptBecause.keySet().retainAll(current.claimedFiles());
@@ -149,7 +149,7 @@ public final class TrashCollector {
   }
 
   /** Returns the record that has an entry, unless a node is working on its files. */
-  private Optional<VolumeRecord> idleRecord(Trash entry, VolumeRecords.Snapshot current) {
+  private Optional<VolumeRecord> idleRecord(Trash entry, VolumeRecords.View current) {
     return current
         .find(entry.file().fileName().array())
         .filter(record -> record.trash().contains(entry) && !records.isBusy(record));
@@ -167,7 +167,7 @@ public final class TrashCollector {
     Optional<MirrorArray> array =
         running(entry)
             .map(RunningVolume::array)
-            .filter(one -> MemberSnapshot.of(one).member(file).isEmpty());
+            .filter(one -> MemberView.of(one).member(file).isEmpty());
     if (entry.reason() != Reason.REPLACED || record.isEmpty() || array.isEmpty()) {
       return Optional.empty();
     }

@@ -2,11 +2,12 @@ package io.mirrorctl.volume.restore;
 
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.MirrorArray;
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.core.pool.PoolSpace;
 import io.mirrorctl.core.pool.PoolStatus;
 import io.mirrorctl.core.pool.SnapshotDescription;
 import io.mirrorctl.volume.snapshot.SnapshotCatalog;
-import io.mirrorctl.volume.state.MemberSnapshot;
+import io.mirrorctl.volume.state.MemberView;
 import io.mirrorctl.volume.state.PoolListings;
 import io.mirrorctl.volume.state.RollbackRecord;
 import io.mirrorctl.volume.state.SnapshotInfo;
@@ -14,7 +15,6 @@ import io.mirrorctl.volume.state.SnapshotRecord;
 import io.mirrorctl.volume.state.VolumeContext;
 import io.mirrorctl.volume.state.VolumeFile;
 import io.mirrorctl.volume.state.VolumeRecord;
-import io.mirrorctl.volume.state.VolumeSizes;
 import java.time.ZoneOffset;
 import java.time.format.DateTimeFormatter;
 import java.util.HashMap;
@@ -29,9 +29,6 @@ final class RollbackRules {
   private static final DateTimeFormatter TIME =
       DateTimeFormatter.ofPattern("uuuuMMdd'T'HHmmss'Z'", Locale.ROOT).withZone(ZoneOffset.UTC);
 
-  /** The share of a pool that a rollback leaves free for extent maps and other volumes. */
-  private static final double RESERVE_SHARE = 0.02;
-
   private RollbackRules() {}
 
   /** Refuses a snapshot that does not fit a volume, and otherwise chooses the procedure. */
@@ -42,7 +39,7 @@ final class RollbackRules {
       throw refusal(volume, "it was started with --readonly; start it without that option");
     }
     MirrorArray array = context.running(volume).array();
-    long size = MemberSnapshot.of(array).sizeBytes();
+    long size = MemberView.of(array).sizeBytes();
     String label = target.id().label();
     String alternative =
         "; restore the snapshot as a new volume with mirrorctl create NAME --from " + label;
@@ -93,7 +90,7 @@ final class RollbackRules {
    */
   static void checkSpace(
       VolumeRecord volume,
-      MemberSnapshot members,
+      MemberView members,
       PoolListings pools,
       long dataBytes,
       boolean isAllShared)
@@ -112,12 +109,12 @@ final class RollbackRules {
       long unshared =
           isAllShared ? 0 : pools.listed(file).map(one -> one.snapshotBytes().orElse(0)).orElse(0L);
       long needed = neededByPool.merge(file.pool(), Math.max(0, dataBytes - unshared), Long::sum);
-      long room = (long) (space.capacityBytes() * (1 - RESERVE_SHARE)) - space.usedBytes();
+      long room = space.roomForRollbackBytes();
       if (needed > Math.max(0, room)) {
         throw refusal(
             volume,
             "%s lacks %s for the restored data; delete snapshots, trim other volumes, or enlarge the pool"
-                .formatted(pools.label(file.pool()), VolumeSizes.format(needed - room)));
+                .formatted(pools.label(file.pool()), ByteSize.format(needed - room)));
       }
     }
   }

@@ -15,7 +15,7 @@ import io.mirrorctl.volume.restore.Rollbacks.Phase;
 import io.mirrorctl.volume.snapshot.SnapshotRules;
 import io.mirrorctl.volume.snapshot.SnapshotTaker;
 import io.mirrorctl.volume.snapshot.Snapshots;
-import io.mirrorctl.volume.state.MemberSnapshot;
+import io.mirrorctl.volume.state.MemberView;
 import io.mirrorctl.volume.state.RollbackRecord;
 import io.mirrorctl.volume.state.RunningVolume;
 import io.mirrorctl.volume.state.VolumeContext;
@@ -161,7 +161,7 @@ final class RollbackSteps {
     }
     RollbackRules.checkSpace(
         volume,
-        MemberSnapshot.of(array),
+        MemberView.of(array),
         context.pools().refresh(),
         changes.dataBytes,
         undo.isPresent());

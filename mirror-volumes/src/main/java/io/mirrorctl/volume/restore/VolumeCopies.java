@@ -11,6 +11,7 @@ import io.mirrorctl.core.copy.ImageSource;
 import io.mirrorctl.core.copy.MemberFiller;
 import io.mirrorctl.core.copy.SnapshotCopy;
 import io.mirrorctl.core.copy.SnapshotReader;
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.core.format.ChecksumKind;
 import io.mirrorctl.core.format.VolumeLayout;
 import io.mirrorctl.core.pool.Pool;
@@ -29,7 +30,6 @@ import io.mirrorctl.volume.state.VolumeFile;
 import io.mirrorctl.volume.state.VolumeRecord;
 import io.mirrorctl.volume.state.VolumeRecords;
 import io.mirrorctl.volume.state.VolumeRequest;
-import io.mirrorctl.volume.state.VolumeSizes;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.ArrayList;
@@ -162,9 +162,7 @@ public final class VolumeCopies {
       throw ArrayException.failed(
           "the source has %s (%d bytes), which does not fit into a volume of %s; omit --size, or choose a larger one"
               .formatted(
-                  VolumeSizes.format(sourceBytes),
-                  sourceBytes,
-                  VolumeSizes.format(request.sizeBytes())));
+                  ByteSize.format(sourceBytes), sourceBytes, ByteSize.format(request.sizeBytes())));
     }
     return new VolumeRequest(
         request.name(),

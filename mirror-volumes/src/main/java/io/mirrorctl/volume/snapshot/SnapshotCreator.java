@@ -3,7 +3,7 @@ package io.mirrorctl.volume.snapshot;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.pool.SnapshotId;
-import io.mirrorctl.volume.state.MemberSnapshot;
+import io.mirrorctl.volume.state.MemberView;
 import io.mirrorctl.volume.state.PoolListings;
 import io.mirrorctl.volume.state.SnapshotInfo;
 import io.mirrorctl.volume.state.SnapshotRecord;
@@ -158,7 +158,7 @@ record SnapshotCreator(
   /** Runs under the lock of the records. */
   private Plan plan(
       SnapshotId id,
-      VolumeRecords.Snapshot volumes,
+      VolumeRecords.View volumes,
       Map<UUID, SnapshotRecord> snapshots,
       Optional<VolumeRecords.Ownership> owner,
       boolean dryRun)
@@ -171,7 +171,7 @@ record SnapshotCreator(
     SnapshotRules.checkWritable(id, volume);
     MirrorArray array = context.running(volume).array();
     SnapshotRules.checkContent(id, array);
-    MemberSnapshot members = MemberSnapshot.of(array);
+    MemberView members = MemberView.of(array);
     List<VolumeFile> sources = onePerPool(SnapshotRules.sources(volume.memberFiles(), members));
     if (sources.isEmpty()) {
       throw SnapshotRules.refusal(

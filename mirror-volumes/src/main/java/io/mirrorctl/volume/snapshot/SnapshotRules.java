@@ -4,9 +4,10 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.SnapshotHold.Obstacle;
 import io.mirrorctl.core.format.DamageRecord;
+import io.mirrorctl.core.format.NameSyntax;
 import io.mirrorctl.core.pool.PoolStatus;
 import io.mirrorctl.core.pool.SnapshotId;
-import io.mirrorctl.volume.state.MemberSnapshot;
+import io.mirrorctl.volume.state.MemberView;
 import io.mirrorctl.volume.state.SnapshotInfo;
 import io.mirrorctl.volume.state.SnapshotRecord.State;
 import io.mirrorctl.volume.state.VolumeFile;
@@ -23,7 +24,7 @@ public final class SnapshotRules {
   private SnapshotRules() {}
 
   static void checkName(String name) throws ArrayException {
-    if (!SnapshotId.isValidName(name)) {
+    if (!NameSyntax.isValid(name)) {
       throw ArrayException.failed(
           "\"%s\" cannot be the name of a snapshot; use 1 to 64 letters, digits and _ . : -, and begin with a letter or digit"
               .formatted(name));
@@ -74,7 +75,7 @@ public final class SnapshotRules {
   }
 
   /** Returns the files from which a copy counts: those that are in sync and have no bad blocks. */
-  static List<VolumeFile> sources(List<VolumeFile> files, MemberSnapshot members) {
+  static List<VolumeFile> sources(List<VolumeFile> files, MemberView members) {
     return files.stream()
         .filter(
             file -> members.isInSync(file) && members.member(file).orElseThrow().badSectors() == 0)

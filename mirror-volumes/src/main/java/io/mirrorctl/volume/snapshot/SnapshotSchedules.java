@@ -109,7 +109,7 @@ public final class SnapshotSchedules {
   private static void checkLimit(
       VolumeRecord volume,
       SnapshotPolicy policy,
-      VolumeRecords.Snapshot current,
+      VolumeRecords.View current,
       Map<UUID, ScheduleRecord> stored)
       throws ArrayException {
     int others =

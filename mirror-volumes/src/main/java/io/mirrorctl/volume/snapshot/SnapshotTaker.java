@@ -10,7 +10,7 @@ import io.mirrorctl.core.pool.ImageProgress;
 import io.mirrorctl.core.pool.PoolException;
 import io.mirrorctl.core.pool.PoolImages;
 import io.mirrorctl.core.pool.SnapshotId;
-import io.mirrorctl.volume.state.MemberSnapshot;
+import io.mirrorctl.volume.state.MemberView;
 import io.mirrorctl.volume.state.PoolInventory;
 import io.mirrorctl.volume.state.SnapshotRecord;
 import io.mirrorctl.volume.state.SnapshotRecord.State;
@@ -152,7 +152,7 @@ public final class SnapshotTaker {
   }
 
   private void checkSources() throws ArrayException {
-    MemberSnapshot members = MemberSnapshot.of(array);
+    MemberView members = MemberView.of(array);
     if (!SnapshotRules.sources(sources, members).equals(sources)
         || members.sizeBytes() != record.sizeBytes()) {
       throw SnapshotRules.refusal(id, Obstacle.MEMBER);

@@ -1,10 +1,11 @@
 package io.mirrorctl.volume.space;
 
 import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.core.pool.PoolFile;
 import io.mirrorctl.core.pool.PoolSpace;
 import io.mirrorctl.core.pool.PoolStatus;
-import io.mirrorctl.volume.state.MemberSnapshot;
+import io.mirrorctl.volume.state.MemberView;
 import io.mirrorctl.volume.state.PoolListings;
 import io.mirrorctl.volume.state.VolumeContext;
 import io.mirrorctl.volume.state.VolumeFile;
@@ -13,7 +14,6 @@ import io.mirrorctl.volume.state.VolumeRecord.Copy;
 import io.mirrorctl.volume.state.VolumeRecord.State;
 import io.mirrorctl.volume.state.VolumeRecords;
 import io.mirrorctl.volume.state.VolumeReport.PoolState;
-import io.mirrorctl.volume.state.VolumeSizes;
 import java.time.Duration;
 import java.util.Comparator;
 import java.util.Map;
@@ -49,7 +49,7 @@ public final class CopyAdmission {
   }
 
   /** Compares the unfinished copies of a volume with their source. */
-  public void observe(VolumeRecord record, MemberSnapshot members, PoolListings pools) {
+  public void observe(VolumeRecord record, MemberView members, PoolListings pools) {
     for (Copy copy : record.files()) {
       if (copy.replaces().isPresent()
           && (members.isInUse(copy.file()) || members.ranOutOfSpace(copy.file()))) {
@@ -111,7 +111,7 @@ public final class CopyAdmission {
   }
 
   private Optional<Long> sourceBytes(VolumeRecord record, PoolListings pools) {
-    Optional<MemberSnapshot> members = membersOf(record);
+    Optional<MemberView> members = membersOf(record);
     return record.memberFiles().stream()
         .filter(file -> members.map(known -> known.isInSync(file)).orElse(true))
         .flatMap(file -> pools.listed(file).stream())
@@ -119,8 +119,8 @@ public final class CopyAdmission {
         .max(Comparator.naturalOrder());
   }
 
-  private Optional<MemberSnapshot> membersOf(VolumeRecord record) {
-    return context.host().running(record.uuid()).map(one -> MemberSnapshot.of(one.array()));
+  private Optional<MemberView> membersOf(VolumeRecord record) {
+    return context.host().running(record.uuid()).map(one -> MemberView.of(one.array()));
   }
 
   private static Optional<PoolFile> listed(VolumeFile file, PoolListings pools) {
@@ -139,8 +139,7 @@ public final class CopyAdmission {
    */
   record Pending(long dataBytes, long fileBytes) {}
 
-  Pending pending(
-      Predicate<VolumeFile> isCounted, PoolListings pools, VolumeRecords.Snapshot current) {
+  Pending pending(Predicate<VolumeFile> isCounted, PoolListings pools, VolumeRecords.View current) {
     long dataBytes = 0;
     long fileBytes = 0;
     for (VolumeRecord record : current.all()) {
@@ -178,7 +177,7 @@ public final class CopyAdmission {
       long fileBytes,
       long dataBytes,
       PoolListings pools,
-      VolumeRecords.Snapshot current) {
+      VolumeRecords.View current) {
     PoolStatus status = pool.status().orElseThrow();
     Pending others = pending(file -> file.pool().equals(pool.pool().uuid()), pools, current);
     long room = Math.max(0, status.space().roomForNewCopiesBytes() - others.dataBytes());
@@ -190,8 +189,8 @@ public final class CopyAdmission {
         "%s has room for %s of data instead of %s%s"
             .formatted(
                 pool.pool().label(),
-                VolumeSizes.format(room),
-                VolumeSizes.format(dataBytes),
+                ByteSize.format(room),
+                ByteSize.format(dataBytes),
                 others.dataBytes() > 0 ? " after the copies that are in progress" : ""));
   }
 }

@@ -1,6 +1,7 @@
 package io.mirrorctl.volume.space;
 
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.core.pool.PoolStatus;
 import io.mirrorctl.volume.state.PoolListings;
 import io.mirrorctl.volume.state.VolumeFile;
@@ -11,7 +12,6 @@ import io.mirrorctl.volume.state.VolumeRecord.Trash;
 import io.mirrorctl.volume.state.VolumeRecords;
 import io.mirrorctl.volume.state.VolumeReport.PoolState;
 import io.mirrorctl.volume.state.VolumeRequest;
-import io.mirrorctl.volume.state.VolumeSizes;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.Comparator;
@@ -33,7 +33,7 @@ import java.util.stream.Stream;
  * @param records the records, whose files count as promised even before they exist
  * @param clustered whether the hosts form a cluster
  */
-public record Placement(PoolListings pools, VolumeRecords.Snapshot records, boolean clustered) {
+public record Placement(PoolListings pools, VolumeRecords.View records, boolean clustered) {
   /**
    * The number of files from a volume's failed replacements at which a pool gets no further one.
    */
@@ -213,8 +213,7 @@ public record Placement(PoolListings pools, VolumeRecords.Snapshot records, bool
         ? Optional.empty()
         : Optional.of(
             "%s has %s of unpromised space instead of %s"
-                .formatted(
-                    pool.pool().label(), VolumeSizes.format(free), VolumeSizes.format(bytes)));
+                .formatted(pool.pool().label(), ByteSize.format(free), ByteSize.format(bytes)));
   }
 
   private Optional<String> conflict(PoolState pool, List<PoolState> others) {

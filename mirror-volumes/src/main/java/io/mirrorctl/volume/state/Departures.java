@@ -49,8 +49,7 @@ public record Departures(List<Departure> files) {
   }
 
   /** Adds the members that are out of use, and drops the files that are in use again or gone. */
-  public Departures updated(
-      VolumeRecord record, MemberSnapshot members, DiskFailureRecord failures) {
+  public Departures updated(VolumeRecord record, MemberView members, DiskFailureRecord failures) {
     return new Departures(
         record
             .claimedFiles()
@@ -82,7 +81,7 @@ public record Departures(List<Departure> files) {
         .anyMatch(entry -> entry.failure().before() >= left.events());
   }
 
-  private Departure latest(Copy copy, MemberSnapshot members, DiskFailureRecord failures) {
+  private Departure latest(Copy copy, MemberView members, DiskFailureRecord failures) {
     VolumeFile file = copy.file();
     long now = members.status().events();
     // An interrupted change of the members can leave a new file ahead of the array.
@@ -109,7 +108,7 @@ public record Departures(List<Departure> files) {
 
   /** A member that continued without the file may itself have left before this is recorded. */
   private static List<Integer> remainingAfter(
-      long events, VolumeFile file, MemberSnapshot members, DiskFailureRecord failures) {
+      long events, VolumeFile file, MemberView members, DiskFailureRecord failures) {
     Stream<Integer> leftLater =
         failures.disks().stream()
             .filter(entry -> entry.disk().isIdentified() && !file.matches(entry.disk().name()))

@@ -66,7 +66,7 @@ public final class PoolInventory {
     Optional<String> failure = Optional.empty();
 
     /** The records at the time when the listing in {@link #status} was requested. */
-    VolumeRecords.Snapshot recordsBefore = new VolumeRecords.Snapshot(Map.of());
+    VolumeRecords.View recordsBefore = new VolumeRecords.View(Map.of());
 
     Map<UUID, SnapshotRecord> snapshotsBefore = Map.of();
 
@@ -267,7 +267,7 @@ public final class PoolInventory {
   }
 
   private void list(Listing listing, Pool pool, CompletableFuture<Void> done) {
-    VolumeRecords.Snapshot before = records.cached();
+    VolumeRecords.View before = records.cached();
     Map<UUID, SnapshotRecord> snapshotsBefore = snapshots.cached();
     Optional<PoolStatus> status = Optional.empty();
     Optional<String> failure = Optional.of("its listing failed");

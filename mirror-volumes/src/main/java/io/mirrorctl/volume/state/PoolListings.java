@@ -78,7 +78,7 @@ public record PoolListings(List<PoolState> all) {
   }
 
   /** Returns the files with final names that no record lists. */
-  public List<VolumeFile> unclaimedMembers(VolumeRecords.Snapshot records) {
+  public List<VolumeFile> unclaimedMembers(VolumeRecords.View records) {
     Set<VolumeFile> claimed = records.claimedFiles();
     return files().filter(file -> !claimed.contains(file) && !file.fileName().temporary()).toList();
   }

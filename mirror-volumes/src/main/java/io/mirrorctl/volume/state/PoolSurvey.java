@@ -13,13 +13,13 @@ import java.util.Set;
  */
 public record PoolSurvey(PoolListings pools, List<VolumeFile> suspects) {
   public static PoolSurvey take(VolumeContext context) throws IOException {
-    VolumeRecords.Snapshot before = context.records().current();
+    VolumeRecords.View before = context.records().current();
     PoolListings pools = context.pools().refresh();
     return new PoolSurvey(pools, pools.unclaimedMembers(before));
   }
 
   /** Returns the unclaimed files with final names, given the records after the listing. */
-  public List<VolumeFile> unclaimed(VolumeRecords.Snapshot after) {
+  public List<VolumeFile> unclaimed(VolumeRecords.View after) {
     Set<VolumeFile> claimed = after.claimedFiles();
     return suspects.stream().filter(file -> !claimed.contains(file)).toList();
   }

@@ -25,7 +25,7 @@ public final class SnapshotRecords {
   /** A task that runs under the store's lock. It must not access a pool. */
   @FunctionalInterface
   public interface Locked<T> {
-    T run(VolumeRecords.Snapshot volumes, Map<UUID, SnapshotRecord> snapshots) throws IOException;
+    T run(VolumeRecords.View volumes, Map<UUID, SnapshotRecord> snapshots) throws IOException;
   }
 
   private final SnapshotStore store;

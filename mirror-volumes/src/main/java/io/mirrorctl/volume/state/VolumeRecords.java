@@ -41,8 +41,8 @@ public final class VolumeRecords {
   public static final Duration COMMAND_TIMEOUT = Duration.ofSeconds(30);
 
   /** All records at one moment, in the order of their keys. */
-  public record Snapshot(Map<String, VolumeRecord> byKey) {
-    public Snapshot {
+  public record View(Map<String, VolumeRecord> byKey) {
+    public View {
       byKey = Collections.unmodifiableMap(new TreeMap<>(byKey));
     }
 
@@ -82,11 +82,11 @@ public final class VolumeRecords {
     }
 
     /** Returns the records that remain after {@link VolumeRecords#removeDeleted}. */
-    public Snapshot withoutDeleted(UUID array) {
+    public View withoutDeleted(UUID array) {
       Map<String, VolumeRecord> rest = new TreeMap<>(byKey);
       rest.values()
           .removeIf(record -> record.uuid().equals(array) && record.state() == State.DELETED);
-      return new Snapshot(rest);
+      return new View(rest);
     }
 
     public Set<VolumeFile> claimedFiles() {
@@ -103,7 +103,7 @@ public final class VolumeRecords {
   /** A task that runs under the store's lock. It must not access a pool. */
   @FunctionalInterface
   public interface Locked<T> {
-    T run(Snapshot current) throws IOException;
+    T run(View current) throws IOException;
   }
 
   private final VolumeStore store;
@@ -115,7 +115,7 @@ public final class VolumeRecords {
   /** The volumes for which a thread of this process has an {@link Ownership}. */
   private final Set<UUID> owned = ConcurrentHashMap.newKeySet();
 
-  private volatile Snapshot cached = new Snapshot(Map.of());
+  private volatile View cached = new View(Map.of());
   private volatile Map<UUID, ScheduleRecord> schedules = Map.of();
   private volatile Set<UUID> drainedPools = Set.of();
   private volatile Fills fills = Fills.NONE;
@@ -129,7 +129,7 @@ public final class VolumeRecords {
   }
 
   /** Returns the records as they were last read. */
-  public Snapshot cached() {
+  public View cached() {
     return cached;
   }
 
@@ -148,7 +148,7 @@ public final class VolumeRecords {
   }
 
   /** Returns the records, with all changes of which this node has been notified. */
-  public Snapshot current() throws IOException {
+  public View current() throws IOException {
     loadLock.lock();
     try {
       long count = changes.get();
@@ -156,7 +156,7 @@ public final class VolumeRecords {
       long incarnation = host.incarnation();
       if (count != loadedChanges || incarnation != loadedIncarnation) {
         schedules = store.readSchedules();
-        cached = new Snapshot(store.readAll());
+        cached = new View(store.readAll());
         loadedChanges = count;
         loadedIncarnation = incarnation;
       }
@@ -167,7 +167,7 @@ public final class VolumeRecords {
   }
 
   /** Returns the records, with all changes that any node has made. */
-  public Snapshot latest() throws IOException {
+  public View latest() throws IOException {
     return locked(current -> current);
   }
 
@@ -176,7 +176,7 @@ public final class VolumeRecords {
     long before = changes.get();
     T result;
     try (Closeable _ = store.lock()) {
-      result = task.run(new Snapshot(store.readAll()));
+      result = task.run(new View(store.readAll()));
     }
     if (changes.get() != before) {
       try {
@@ -196,7 +196,7 @@ public final class VolumeRecords {
 
   /** Works like {@link #change(UUID, Mutation)}, for a caller that holds the lock. */
   @CanIgnoreReturnValue
-  public Optional<VolumeRecord> change(Snapshot current, UUID array, Mutation mutation)
+  public Optional<VolumeRecord> change(View current, UUID array, Mutation mutation)
       throws IOException {
     Optional<String> key = current.keyOf(array);
     if (key.isEmpty()) {
@@ -209,7 +209,7 @@ public final class VolumeRecords {
   }
 
   /** Stores the record of a volume whose name is free. The caller holds the lock. */
-  public void insert(Snapshot current, VolumeRecord record) throws IOException {
+  public void insert(View current, VolumeRecord record) throws IOException {
     releaseName(current, record.name());
     write(record.name(), Optional.empty(), Optional.of(record));
   }
@@ -218,7 +218,7 @@ public final class VolumeRecords {
    * Frees the key of a deleted or forgotten volume. A deleted volume's record moves to a key of its
    * own, so that its trash never becomes part of another array. The caller holds the lock.
    */
-  public void releaseName(Snapshot current, String name) throws IOException {
+  public void releaseName(View current, String name) throws IOException {
     VolumeRecord record = current.byKey().get(name);
     if (record == null) {
       return;
@@ -250,7 +250,7 @@ public final class VolumeRecords {
   }
 
   /** Removes the records of a deleted volume. The caller holds the lock. */
-  public void removeDeleted(Snapshot current, UUID array) throws IOException {
+  public void removeDeleted(View current, UUID array) throws IOException {
     for (Map.Entry<String, VolumeRecord> entry : current.byKey().entrySet()) {
       if (entry.getValue().uuid().equals(array) && entry.getValue().state() == State.DELETED) {
         write(entry.getKey(), Optional.of(entry.getValue()), Optional.empty());
@@ -315,14 +315,14 @@ public final class VolumeRecords {
   }
 
   /** Reads the fills, unless no volume is being created. */
-  public void readFills(Snapshot current) throws IOException {
+  public void readFills(View current) throws IOException {
     if (current.all().stream().anyMatch(record -> record.state() == State.CREATING)) {
       fills = store.readFills();
     }
   }
 
   /** Records fills, and drops those that have ended. The caller holds the lock. */
-  public void addFills(Snapshot current, List<Fills.Fill> added) throws IOException {
+  public void addFills(View current, List<Fills.Fill> added) throws IOException {
     Predicate<UUID> isCreating =
         array -> current.find(array).filter(one -> one.state() == State.CREATING).isPresent();
     store.updateFills(known -> known.retaining(isCreating).plus(added));
@@ -437,7 +437,7 @@ public final class VolumeRecords {
     }
 
     /** Stores the new record with this owner. The caller holds the lock. */
-    public void insert(Snapshot current, VolumeRecord created) throws IOException {
+    public void insert(View current, VolumeRecord created) throws IOException {
       record = Optional.of(created.withOwner(incarnation));
       VolumeRecords.this.insert(current, record.get());
     }
@@ -449,7 +449,7 @@ public final class VolumeRecords {
     }
 
     /** Works like {@link #change(Mutation)}, for a caller that holds the lock. */
-    public VolumeRecord change(Snapshot current, Mutation mutation) throws IOException {
+    public VolumeRecord change(View current, Mutation mutation) throws IOException {
       check();
       record =
           VolumeRecords.this.change(

@@ -2,15 +2,14 @@ package io.mirrorctl.volume.state;
 
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.VolumeLayout;
 import io.mirrorctl.core.pool.MemberFileSize;
 import java.util.List;
-import java.util.Locale;
 
-/** Conversions between the size of a volume, the size of its files, and their text forms. */
+/** Conversions between the size of a volume and the size of its files. */
 public final class VolumeSizes {
-  private static final String UNITS = "KMGTPE";
 
   private VolumeSizes() {}
 
@@ -20,9 +19,9 @@ public final class VolumeSizes {
       throw ArrayException.failed(
               "a volume cannot have a size of %s; choose a --size from %s to %s"
                   .formatted(
-                      format(bytes),
-                      format(VolumeLayout.MIN_BYTES),
-                      format(VolumeLayout.MAX_BYTES)))
+                      ByteSize.format(bytes),
+                      ByteSize.format(VolumeLayout.MIN_BYTES),
+                      ByteSize.format(VolumeLayout.MAX_BYTES)))
           .offering(ArrayException.Option.SIZE);
     }
     return Math.ceilDiv(bytes, ChecksumArea.BLOCK_BYTES) * ChecksumArea.BLOCK_BYTES;
@@ -34,19 +33,5 @@ public final class VolumeSizes {
     List<SectorRange> allocated = layout.preallocatedRanges();
     return new MemberFileSize(
         layout.fileBytes(), allocated.getFirst().lengthBytes(), allocated.getLast().lengthBytes());
-  }
-
-  /** Formats a size like {@code 20G} or {@code 1.5T}. */
-  public static String format(long bytes) {
-    if (bytes < 1024) {
-      return bytes + " bytes";
-    }
-    int power = (63 - Long.numberOfLeadingZeros(bytes)) / 10;
-    long unit = 1L << (10 * power);
-    String number =
-        bytes % unit == 0
-            ? Long.toString(bytes / unit)
-            : String.format(Locale.ROOT, "%.1f", (double) bytes / unit);
-    return number + UNITS.charAt(power - 1);
   }
 }

@@ -11,7 +11,7 @@ import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.SnapshotId;
-import io.mirrorctl.volume.state.MemberSnapshot;
+import io.mirrorctl.volume.state.MemberView;
 import io.mirrorctl.volume.state.SnapshotInfo;
 import io.mirrorctl.volume.state.SnapshotRecord;
 import io.mirrorctl.volume.state.SnapshotRecord.State;
@@ -70,7 +70,7 @@ class SnapshotRulesTest {
 
     assertThat(
             SnapshotRules.sources(
-                List.of(bad, intact), new MemberSnapshot(status, List.of(), Map.of())))
+                List.of(bad, intact), new MemberView(status, List.of(), Map.of())))
         .containsExactly(intact);
   }
 }

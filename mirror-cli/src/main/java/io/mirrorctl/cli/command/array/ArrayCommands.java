@@ -5,7 +5,7 @@ import io.mirrorctl.cli.command.base.SizeConverters;
 import io.mirrorctl.cli.command.iscsi.TargetStatusFormatter;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.AutostartNames;

@@ -3,7 +3,7 @@ package io.mirrorctl.cli.command.array;
 import io.mirrorctl.cli.command.base.SyncProgressDisplay;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.answer.ReportedState.OfMember;
 import io.mirrorctl.node.answer.ReportedState.OfSlot;

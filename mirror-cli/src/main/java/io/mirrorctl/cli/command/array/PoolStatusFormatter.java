@@ -2,7 +2,7 @@ package io.mirrorctl.cli.command.array;
 
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.PoolOverview.Space;
 import java.util.List;

@@ -3,7 +3,7 @@ package io.mirrorctl.cli.command.array;
 import io.mirrorctl.cli.attach.AttachmentSuspension.Effects;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.core.block.ShellQuoter;
-import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.node.daemon.VolumeRollback;
 import java.time.temporal.ChronoUnit;
 import java.util.ArrayList;

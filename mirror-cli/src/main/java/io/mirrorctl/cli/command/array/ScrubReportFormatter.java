@@ -5,7 +5,7 @@ import static java.util.stream.Collectors.joining;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.block.ShellQuoter;
-import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.node.daemon.ConsistencyCheckResult;
 import io.mirrorctl.node.daemon.DamageReport;
 import io.mirrorctl.node.daemon.RepairResult;

@@ -2,7 +2,7 @@ package io.mirrorctl.cli.command.base;
 
 import io.mirrorctl.cli.output.ByteProgressDisplay;
 import io.mirrorctl.cli.output.ConsoleProgressBar;
-import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.SyncState;
 import io.mirrorctl.node.daemon.control.NodeClient;

@@ -4,6 +4,7 @@ import static java.util.stream.Collectors.joining;
 
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.core.format.BadBlockLogReadResult;
 import io.mirrorctl.core.format.BitmapHeader;
 import io.mirrorctl.core.format.BitmapHeaderReadResult;
@@ -12,7 +13,6 @@ import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockExtension;
 import io.mirrorctl.core.format.SuperblockFeature;
-import io.mirrorctl.node.answer.ByteSize;
 import java.time.Instant;
 import java.time.ZoneId;
 import java.time.format.DateTimeFormatter;

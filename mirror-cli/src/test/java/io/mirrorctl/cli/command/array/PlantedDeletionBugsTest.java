@@ -18,7 +18,7 @@ class PlantedDeletionBugsTest {
   void anObjectionIsIgnored() throws Exception {
     PlantedBug.of(
             "volume-delete-objection: a delete ignores the clients of other nodes",
-            "node/daemon/volumes/DeletionGuard",
+            "node/daemon/volumes/VolumeUseGuard",
             "refuseIfUsed(request, answer.orElse(\"\"));",
             "")
         .assertFoundBy(TEST + "anOpenVolumeIsNotDeleted", "[delete, db, --force]");

@@ -7,7 +7,7 @@ import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.DryRun;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.cluster.OfflineNode;
 import io.mirrorctl.node.daemon.NodeRequest;

@@ -1,6 +1,6 @@
 package io.mirrorctl.node.daemon.health;
 
-import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.node.daemon.ProblemCode;
 import java.time.Duration;
 import java.time.Instant;

@@ -2,8 +2,8 @@ package io.mirrorctl.node.daemon.health;
 
 import static io.mirrorctl.node.daemon.PoolOverview.abbreviate;
 
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.core.pool.PoolSpace;
-import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.PoolOverview.Obstacle;
 import io.mirrorctl.node.daemon.PoolOverview.Pool;

@@ -55,7 +55,7 @@ public final class NodeVolumes implements Closeable {
   private final SnapshotEvents snapshotEvents;
   private final VolumeDeclarations declarations;
   private final VolumeUsers users;
-  private final DeletionGuard guard;
+  private final VolumeUseGuard guard;
   private final DeletedVolumeRule deleted;
   private final LocalStateEraser eraser;
   private final Env env;
@@ -97,7 +97,7 @@ public final class NodeVolumes implements Closeable {
     snapshotEvents = new SnapshotEvents(events);
     volumes.schedules().setListener(snapshotEvents);
     declarations = new VolumeDeclarations(store, arrays, remembered);
-    guard = new DeletionGuard(membership, users, new GuardContext(), env);
+    guard = new VolumeUseGuard(membership, users, new GuardContext(), env);
     eraser = new LocalStateEraser(config, arrays, reAdd, pools);
     deleted = new DeletedVolumeRule(membership, remembered.newDeletedFileStore(), pools, volumes);
     arrays.lastKnownVolumes().forEach(eraser::track);
@@ -291,7 +291,7 @@ public final class NodeVolumes implements Closeable {
     }
   }
 
-  private final class GuardContext implements DeletionGuard.Context {
+  private final class GuardContext implements VolumeUseGuard.Context {
     @Override
     public boolean isTakenByOther(String volume, UUID uuid) {
       return arrays

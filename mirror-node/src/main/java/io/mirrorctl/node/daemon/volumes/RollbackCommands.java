@@ -40,7 +40,7 @@ public final class RollbackCommands {
 
   private final Volumes volumes;
   private final VolumeStarter starter;
-  private final DeletionGuard guard;
+  private final VolumeUseGuard guard;
   private final VolumeUsers users;
   private final RunningArrayRegistry arrays;
   private final String host;
@@ -50,7 +50,7 @@ public final class RollbackCommands {
   RollbackCommands(
       Volumes volumes,
       VolumeStarter starter,
-      DeletionGuard guard,
+      VolumeUseGuard guard,
       VolumeUsers users,
       RunningArrayRegistry arrays,
       String host,

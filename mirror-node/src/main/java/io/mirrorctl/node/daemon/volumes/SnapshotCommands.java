@@ -1,7 +1,7 @@
 package io.mirrorctl.node.daemon.volumes;
 
 import io.mirrorctl.core.array.ArrayException;
-import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.SnapshotChange;

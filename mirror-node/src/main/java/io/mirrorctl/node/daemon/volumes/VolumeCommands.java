@@ -3,7 +3,7 @@ package io.mirrorctl.node.daemon.volumes;
 import io.mirrorctl.cluster.reconcile.ArrayState;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayDetail;

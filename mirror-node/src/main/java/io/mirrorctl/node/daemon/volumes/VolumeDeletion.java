@@ -1,7 +1,7 @@
 package io.mirrorctl.node.daemon.volumes;
 
 import io.mirrorctl.core.array.ArrayException;
-import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.inventory.VolumeRecordStore;
@@ -24,7 +24,7 @@ import java.util.Optional;
 record VolumeDeletion(
     Volumes volumes,
     VolumeRecordStore store,
-    DeletionGuard guard,
+    VolumeUseGuard guard,
     VolumeDeclarations declarations,
     PoolNames names) {
   /** How long the command waits for the files in available pools to be removed. */

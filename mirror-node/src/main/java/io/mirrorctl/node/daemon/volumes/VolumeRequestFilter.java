@@ -1,8 +1,8 @@
 package io.mirrorctl.node.daemon.volumes;
 
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.core.pool.MemberFileName;
-import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;

@@ -34,7 +34,7 @@ import java.util.concurrent.CompletableFuture;
 record VolumeStarter(
     Volumes volumes,
     VolumeDeclarations declarations,
-    DeletionGuard guard,
+    VolumeUseGuard guard,
     DeletedVolumeRule deleted,
     RunningArrayRegistry arrays,
     Env env) {

@@ -34,8 +34,8 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>Threading: any thread.
  */
-final class DeletionGuard {
-  private static final System.Logger LOG = System.getLogger(DeletionGuard.class.getName());
+final class VolumeUseGuard {
+  private static final System.Logger LOG = System.getLogger(VolumeUseGuard.class.getName());
   private static final Duration ANSWER_TIMEOUT = Duration.ofSeconds(60);
   private static final Duration RELEASE_TIMEOUT = Duration.ofSeconds(5);
   private static final Backoff POLLS = new Backoff(Duration.ofMillis(5), Duration.ofMillis(200));
@@ -73,7 +73,7 @@ final class DeletionGuard {
   @GuardedBy("refreshing")
   private @Nullable ClusterNode watching;
 
-  DeletionGuard(
+  VolumeUseGuard(
       Optional<ClusterMembership> membership, VolumeUsers users, Context context, Env env) {
     this.membership = membership;
     this.users = users;

@@ -1,4 +1,4 @@
-package io.mirrorctl.node.answer;
+package io.mirrorctl.core.env;
 
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;

@@ -1,4 +1,4 @@
-package io.mirrorctl.node.answer;
+package io.mirrorctl.core.env;
 
 import java.math.BigDecimal;
 import java.math.RoundingMode;

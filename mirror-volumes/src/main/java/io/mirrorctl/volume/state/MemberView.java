@@ -20,18 +20,18 @@ import java.util.TreeMap;
  * @param availableDisks the disks that are in use and connected
  * @param failures the recorded causes of failures, by the name of the disk
  */
-public record MemberSnapshot(
+public record MemberView(
     ArrayStatus status, List<String> availableDisks, Map<String, DiskFailureCause> failures) {
 
-  /** Takes a snapshot without blocking. The causes can be a second old, or incomplete. */
-  public static MemberSnapshot of(MirrorArray array) {
+  /** Creates a view without blocking. The causes can be a second old, or incomplete. */
+  public static MemberView of(MirrorArray array) {
     Map<String, DiskFailureCause> failures = new TreeMap<>();
     array.reAdd().unusedDisks().forEach(disk -> failures.put(disk.disk(), disk.cause()));
-    return new MemberSnapshot(array.status(), array.availableDisks(), failures);
+    return new MemberView(array.status(), array.availableDisks(), failures);
   }
 
-  /** Takes a snapshot with the causes that are recorded now. */
-  public static MemberSnapshot read(MirrorArray array) throws IOException {
+  /** Creates a view with the causes that are recorded now. */
+  public static MemberView read(MirrorArray array) throws IOException {
     ArrayStatus status = array.status();
     Map<String, DiskFailureCause> failures = new TreeMap<>();
     for (DiskFailureHistory entry : array.reAdd().failureRecord().disks()) {
@@ -41,7 +41,7 @@ public record MemberSnapshot(
     }
     // A member that was re-added in the meantime would appear to have failed without a cause.
     return array.status().events() == status.events()
-        ? new MemberSnapshot(status, array.availableDisks(), failures)
+        ? new MemberView(status, array.availableDisks(), failures)
         : read(array);
   }
 
