@@ -20,6 +20,10 @@
       <groupId>io.mirrorctl</groupId>
       <artifactId>mirror-core</artifactId>
     </dependency>
+    <dependency>
+      <groupId>com.tngtech.archunit</groupId>
+      <artifactId>archunit-junit5</artifactId>
+    </dependency>
   </dependencies>
 
   <profiles>

@@ -21,7 +21,13 @@ import org.junit.jupiter.api.io.TempDir;
 @Tag("slow")
 class JavaGuideIT {
   private static final List<String> MODULES =
-      List.of("mirror-core", "mirror-dlm", "mirror-protocols", "mirror-node");
+      List.of(
+          "mirror-core",
+          "mirror-dlm",
+          "mirror-cluster",
+          "mirror-volumes",
+          "mirror-protocols",
+          "mirror-node");
 
   private static final Pattern SAMPLE = Pattern.compile("(?s)```java\\n(.*?class (\\w+) .*?)```");
 

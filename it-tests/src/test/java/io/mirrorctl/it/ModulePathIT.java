@@ -82,8 +82,8 @@ class ModulePathIT {
             "io.mirrorctl.node",
             "io.mirrorctl.simulation",
             "io.mirrorctl.attach",
-            "io.mirrorctl.console",
-            "io.mirrorctl.lab",
+            "io.mirrorctl.cluster",
+            "io.mirrorctl.volumes",
             "io.mirrorctl.cli");
     assertThat(modules).flatMap(ModuleDescriptor::packages).doesNotHaveDuplicates();
   }
@@ -94,7 +94,8 @@ class ModulePathIT {
   void aModularProgramRunsAClusterNode() throws IOException {
     Files.writeString(directory.resolve("module-info.java"), DESCRIPTOR);
     Files.writeString(directory.resolve("Main.java"), PROGRAM);
-    String modules = path(name -> name.matches("mirror-(core|dlm|protocols|node)-.*"));
+    String modules =
+        path(name -> name.matches("mirror-(core|dlm|cluster|volumes|protocols|node)-.*"));
     String dependencies = path(name -> !name.startsWith("mirror-"));
     Path bin = Path.of(System.getProperty("java.home"), "bin");
 

@@ -6,15 +6,18 @@ import static org.assertj.core.api.Assertions.assertThat;
 import com.tngtech.archunit.core.domain.JavaClass;
 import com.tngtech.archunit.core.domain.JavaClasses;
 import io.mirrorctl.architecture.CliRules;
+import io.mirrorctl.architecture.ClusterRules;
 import io.mirrorctl.architecture.CoreRules;
 import io.mirrorctl.architecture.DlmRules;
 import io.mirrorctl.architecture.Rule;
 import io.mirrorctl.attach.BlockDeviceAttachment;
+import io.mirrorctl.cluster.ClusterNode;
 import io.mirrorctl.cluster.simulation.WholeClusterSimulation;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.nbd.server.NbdServer;
 import io.mirrorctl.node.MirrorNode;
+import io.mirrorctl.volume.Volumes;
 import java.util.List;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
@@ -36,7 +39,10 @@ class CliArchitectureTest {
   }
 
   static List<Rule> libraryRules() {
-    return Stream.of(CoreRules.under("io.mirrorctl"), DlmRules.under("io.mirrorctl"))
+    return Stream.of(
+            CoreRules.under("io.mirrorctl"),
+            DlmRules.under("io.mirrorctl"),
+            ClusterRules.under("io.mirrorctl"))
         .flatMap(List::stream)
         .toList();
   }
@@ -49,7 +55,14 @@ class CliArchitectureTest {
 
   @Test
   void theLibrariesContainNoSimulator() {
-    assertThat(Rule.moduleOf(BlockDevice.class, LockMode.class, NbdServer.class, MirrorNode.class))
+    assertThat(
+            Rule.moduleOf(
+                BlockDevice.class,
+                LockMode.class,
+                ClusterNode.class,
+                Volumes.class,
+                NbdServer.class,
+                MirrorNode.class))
         .extracting(JavaClass::getPackageName)
         .isNotEmpty()
         .noneMatch(name -> name.contains(".simulation"));
@@ -61,6 +74,8 @@ class CliArchitectureTest {
         Rule.moduleOf(
                 BlockDevice.class,
                 LockMode.class,
+                ClusterNode.class,
+                Volumes.class,
                 NbdServer.class,
                 MirrorNode.class,
                 WholeClusterSimulation.class,

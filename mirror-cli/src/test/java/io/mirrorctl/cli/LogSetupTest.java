@@ -40,11 +40,14 @@ class LogSetupTest {
   @Test
   void takeoversAreLoggedByDefault() {
     String logger = "io.mirrorctl.cluster.DeadNodeTakeover";
+    var context = new LoggerContext();
+
+    LogSetup.configure(context, "");
 
     assertThat(getClass().getClassLoader().getResource(logger.replace('.', '/') + ".class"))
         .as("the class of this logger")
         .isNotNull();
-    assertThat(System.getLogger(logger).isLoggable(System.Logger.Level.INFO)).isTrue();
+    assertThat(context.getLogger(logger).getEffectiveLevel()).isEqualTo(Level.INFO);
   }
 
   /**

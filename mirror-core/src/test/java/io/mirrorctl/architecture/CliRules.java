@@ -1,8 +1,11 @@
 package io.mirrorctl.architecture;
 
+import static com.tngtech.archunit.base.DescribedPredicate.not;
+import static com.tngtech.archunit.core.domain.JavaClass.Predicates.resideInAnyPackage;
 import static com.tngtech.archunit.lang.syntax.ArchRuleDefinition.noClasses;
 
 import java.util.List;
+import java.util.stream.Stream;
 
 /** The dependency rules of the command-line modules. See the map in ARCHITECTURE.md. */
 public final class CliRules {
@@ -14,6 +17,10 @@ public final class CliRules {
    * @param root the parent package of {@code cli}
    */
   public static List<Rule> under(String root) {
+    String[] standalone =
+        Stream.of("bench", "demo", "simulate", "soak", "command.base", "output")
+            .map(name -> root + ".cli." + name)
+            .toArray(String[]::new);
     return List.of(
         new Rule(
             "cli leaves ZooKeeper to dlm.zookeeper",
@@ -33,6 +40,15 @@ public final class CliRules {
                 .should()
                 .dependOnClassesThat()
                 .resideInAnyPackage("org.slf4j..", "java.util.logging..")),
+        new Rule(
+            "the output and the trial commands use no other command",
+            noClasses()
+                .that()
+                .resideInAnyPackage(standalone)
+                .should()
+                .dependOnClassesThat(
+                    resideInAnyPackage(root + ".cli..", root + ".attach..")
+                        .and(not(resideInAnyPackage(standalone))))),
         CoreRules.noCycles(root, "cli"),
         EnvRules.time(root, "cli"),
         EnvRules.randomness(root, "cli"),

@@ -2,16 +2,11 @@ package io.mirrorctl.architecture;
 
 import static com.tngtech.archunit.lang.syntax.ArchRuleDefinition.noClasses;
 
-import com.tngtech.archunit.base.DescribedPredicate;
 import java.util.List;
-import java.util.Set;
-import java.util.concurrent.Future;
 
 /** The dependency rules of the lock manager. See the map in ARCHITECTURE.md. */
 public final class DlmRules {
   static final String[] ZOOKEEPER = {"org.apache.curator..", "org.apache.zookeeper.."};
-
-  private static final Set<String> WAITS = Set.of("get", "join", "getNow", "resultNow");
 
   private DlmRules() {}
 
@@ -42,8 +37,7 @@ public final class DlmRules {
                 .resideInAPackage(dlm + "lock..")
                 .should()
                 .dependOnClassesThat()
-                .resideInAnyPackage(
-                    dlm + "member..", dlm + "message..", dlm + "cluster..", dlm + "zookeeper..")),
+                .resideInAnyPackage(dlm + "member..", dlm + "message..", dlm + "zookeeper..")),
         new Rule(
             "dlm.record uses the store, and what lockspaces know of their node",
             noClasses()
@@ -51,16 +45,7 @@ public final class DlmRules {
                 .resideInAPackage(dlm + "record..")
                 .should()
                 .dependOnClassesThat()
-                .resideInAnyPackage(
-                    dlm + "member..", dlm + "message..", dlm + "cluster..", dlm + "zookeeper..")),
-        new Rule(
-            "dlm.message and dlm.member do not use the node above them",
-            noClasses()
-                .that()
-                .resideInAnyPackage(dlm + "message..", dlm + "member..")
-                .should()
-                .dependOnClassesThat()
-                .resideInAnyPackage(dlm + "cluster..")),
+                .resideInAnyPackage(dlm + "member..", dlm + "message..", dlm + "zookeeper..")),
         new Rule(
             "the rest of dlm, but for the door, runs without ZooKeeper",
             noClasses()
@@ -75,18 +60,6 @@ public final class DlmRules {
                 .should()
                 .dependOnClassesThat()
                 .resideInAPackage(dlm + "zookeeper..")),
-        new Rule(
-            "dlm.cluster waits for futures only through Await",
-            noClasses()
-                .that()
-                .resideInAPackage(dlm + "cluster..")
-                .should()
-                .callMethodWhere(
-                    DescribedPredicate.describe(
-                        "the future is waited for",
-                        call ->
-                            call.getTargetOwner().isAssignableTo(Future.class)
-                                && WAITS.contains(call.getName())))),
         new Rule(
             "nothing of dlm uses its simulation",
             noClasses()

@@ -72,10 +72,10 @@ public final class NodeRules {
                     .dependOnClassesThat()
                     .resideInAnyPackage("org.slf4j..", "java.util.logging..")),
             new Rule(
-                "only the door knows the names of the first release",
+                "the node uses no command",
                 noClasses()
                     .that()
-                    .resideInAnyPackage(with(servers, node + ".*.."))
+                    .resideInAnyPackage(with(servers, node + ".."))
                     .should()
                     .dependOnClassesThat()
                     .resideInAPackage(root + ".cli..")),

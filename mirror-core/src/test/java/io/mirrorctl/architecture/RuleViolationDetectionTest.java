@@ -26,6 +26,8 @@ class RuleViolationDetectionTest {
     return Stream.of(
             CoreRules.under(ROOT),
             DlmRules.under(ROOT),
+            ClusterRules.under(ROOT),
+            VolumeRules.under(ROOT),
             NodeRules.under(ROOT),
             CliRules.under(ROOT))
         .flatMap(List::stream)
@@ -72,53 +74,45 @@ class RuleViolationDetectionTest {
     found.put("no thread of core is parked for a time", methodsOf("ParkSins"));
     found.put("chance in core comes from Env", methodsOf("ChanceSins"));
     found.put("threads in core come from Env", methodsOf("ThreadSins"));
-    found.put("only dlm.zookeeper knows ZooKeeper", List.of("dlm.cluster.KnowsZooKeeper"));
+    found.put("only dlm.zookeeper knows ZooKeeper", List.of("dlm.callback.KnowsZooKeeper"));
     found.put(
         "dlm.lock is pure: it uses no other package of dlm",
-        List.of(
-            part("dlm", "member"),
-            part("dlm", "message"),
-            part("dlm", "cluster"),
-            part("dlm", "zookeeper")));
+        List.of(part("dlm", "member"), part("dlm", "message"), part("dlm", "zookeeper")));
     found.put(
         "dlm.record uses the store, and what lockspaces know of their node",
-        List.of(
-            part("dlm", "member"),
-            part("dlm", "message"),
-            part("dlm", "cluster"),
-            part("dlm", "zookeeper")));
-    found.put(
-        "dlm.message and dlm.member do not use the node above them",
-        List.of(part("dlm", "message"), part("dlm", "member")));
+        List.of(part("dlm", "member"), part("dlm", "message"), part("dlm", "zookeeper")));
     found.put(
         "the rest of dlm, but for the door, runs without ZooKeeper",
         List.of(
             part("dlm", "lock"),
             part("dlm", "member"),
             part("dlm", "message"),
-            part("dlm", "cluster")));
-    found.put(
-        "dlm.cluster waits for futures only through Await",
-        List.of("dlm.cluster.Impatient.result(", "dlm.cluster.Impatient.joined("));
-    found.put("nothing of dlm uses its simulation", List.of(part("dlm", "cluster")));
-    found.put("dlm logs by System.Logger alone", List.of("dlm.cluster.LogsOtherwise"));
+            part("dlm", "callback")));
+    found.put("nothing of dlm uses its simulation", List.of(part("dlm", "callback")));
+    found.put("dlm logs by System.Logger alone", List.of("dlm.callback.LogsOtherwise"));
     found.put("packages of dlm do not use each other in a circle", List.of("Slice message"));
-    found.put("time in dlm comes from Env", List.of("dlm.cluster.OwnClock.time()"));
-    found.put("no thread of dlm is parked for a time", List.of("dlm.cluster.OwnClock.park()"));
-    found.put("chance in dlm comes from Env", List.of("dlm.cluster.OwnClock.chance()"));
-    found.put("threads in dlm come from Env", List.of("dlm.cluster.OwnClock.thread()"));
+    found.put("time in dlm comes from Env", List.of("dlm.callback.OwnClock.time()"));
+    found.put("no thread of dlm is parked for a time", List.of("dlm.callback.OwnClock.park()"));
+    found.put("chance in dlm comes from Env", List.of("dlm.callback.OwnClock.chance()"));
+    found.put("threads in dlm come from Env", List.of("dlm.callback.OwnClock.thread()"));
+    expectTrespasses(found, "cluster");
+    found.put(
+        "cluster waits for futures only through Await",
+        List.of("cluster.Impatient.result(", "cluster.Impatient.joined("));
+    expectOwnClock(found, "cluster");
+    expectTrespasses(found, "volume");
+    expectOwnClock(found, "volume");
     for (String server : NodeRules.SERVERS.keySet()) {
       found.put(
           NodeRules.knowsOnly(server),
-          List.of(part("core", "format"), "node.daemon.There", part("dlm", "cluster")));
+          List.of(part("core", "format"), "node.daemon.There", part("dlm", "callback")));
     }
     found.put("the node leaves ZooKeeper to dlm.zookeeper", List.of("node.daemon.KnowsZooKeeper"));
     found.put(
         "the node needs nothing that only commands need", List.of("node.daemon.KnowsPicocli"));
 
     found.put("the node logs by System.Logger alone", List.of("node.daemon.LogsOtherwise"));
-    found.put(
-        "only the door knows the names of the first release", List.of("node.daemon.KnowsOldNames"));
+    found.put("the node uses no command", List.of("node.daemon.KnowsCommands"));
     found.put(
         "the node does not use the door that leads to it", List.of("node.daemon.KnowsTheDoor"));
     found.put("packages of node do not use each other in a circle", List.of("Slice daemon"));
@@ -131,12 +125,32 @@ class RuleViolationDetectionTest {
     }
     found.put("cli leaves ZooKeeper to dlm.zookeeper", List.of("cli.command.KnowsZooKeeper"));
     found.put("cli logs by System.Logger alone", List.of("cli.command.LogsOtherwise"));
+    found.put(
+        "the output and the trial commands use no other command", List.of("cli.demo.UsesCommand"));
     found.put("packages of cli do not use each other in a circle", List.of("Slice command"));
     found.put("time in cli comes from Env", List.of("cli.command.OwnClock.time()"));
     found.put("chance in cli comes from Env", List.of("cli.command.OwnClock.chance()"));
     found.put("time in attach comes from Env", List.of("attach.OwnClock.time()"));
     found.put("chance in attach comes from Env", List.of("attach.OwnClock.chance()"));
     return found;
+  }
+
+  private static void expectTrespasses(Map<String, List<String>> found, String module) {
+    found.put(
+        "each package of " + module + " uses only what is listed for it",
+        List.of(
+            "Trespasser.module>",
+            "Trespasser.sibling>",
+            "Trespasser.library>",
+            module + ".stray.Unlisted is in no listed package"));
+  }
+
+  private static void expectOwnClock(Map<String, List<String>> found, String module) {
+    String sinner = module + ".OwnClock.";
+    found.put("time in " + module + " comes from Env", List.of(sinner + "time()"));
+    found.put("no thread of " + module + " is parked for a time", List.of(sinner + "park()"));
+    found.put("chance in " + module + " comes from Env", List.of(sinner + "chance()"));
+    found.put("threads in " + module + " come from Env", List.of(sinner + "thread()"));
   }
 
   private static String part(String module, String layer) {
@@ -186,7 +200,7 @@ class RuleViolationDetectionTest {
     assertThat(details)
         .noneMatch(line -> line.contains("core.block.Virtues"))
         .noneMatch(line -> line.contains(".Content"))
-        .noneMatch(line -> line.contains("dlm.cluster.Patient"))
+        .noneMatch(line -> line.contains("cluster.Patient"))
         .noneMatch(line -> line.contains("zookeeper.ZookeeperPart.watcher"));
   }
 
