@@ -2,7 +2,6 @@ package io.mirrorctl.cluster;
 
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.array.ArrayException;
-import io.mirrorctl.core.array.ChecksumSupport;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.ClusterPort.RedoUse;
 import io.mirrorctl.core.array.RefusedByPeerException;
@@ -46,7 +45,6 @@ final class ClusterChecksumCoordinator {
   private final ArrayTokenLock token;
   private final MemberChangeCoordinator changes;
   private final ArrayMessageHandler messageHandler;
-  private final ChecksumSupport support;
   private final Env env;
 
   /**
@@ -64,19 +62,13 @@ final class ClusterChecksumCoordinator {
       ArrayTokenLock token,
       MemberChangeCoordinator changes,
       ArrayMessageHandler messageHandler,
-      ChecksumSupport support,
       Env env) {
     this.lockspace = lockspace;
     this.slots = slots;
     this.token = token;
     this.changes = changes;
     this.messageHandler = messageHandler;
-    this.support = support;
     this.env = env;
-  }
-
-  ChecksumSupport support() {
-    return support;
   }
 
   /**

@@ -3,7 +3,6 @@ package io.mirrorctl.cluster;
 import static com.google.common.collect.ImmutableMap.toImmutableMap;
 
 import io.mirrorctl.core.array.ArrayOptions;
-import io.mirrorctl.core.array.ChecksumSupport;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.LateWriteRange;
 import io.mirrorctl.core.block.BlockDevice;
@@ -151,18 +150,16 @@ public final class ClusterNode implements AutoCloseable {
    * @param needsSafetyCheck if true, {@link ArrayOptions#run} takes effect only if a {@link
    *     DegradedStartSafetyCheck} passes. The check is needed when the degraded start is automatic
    *     rather than requested by an operator
-   * @param checksumSupport which checksums the cluster supports
    * @param isWanted implements {@link FailureRecording#isWanted}; if it is empty, the start does
    *     not record the causes of failures
    */
   public record StartOptions(
       LocalInSyncRecordStore localRecordStore,
       boolean needsSafetyCheck,
-      ChecksumSupport checksumSupport,
       Optional<Predicate<DiskId>> isWanted) {
-    /** Creates the options for a cluster without earlier releases. */
+    /** Creates the options without further hooks. */
     public StartOptions(LocalInSyncRecordStore localRecordStore, boolean needsSafetyCheck) {
-      this(localRecordStore, needsSafetyCheck, ChecksumSupport.FULL, Optional.empty());
+      this(localRecordStore, needsSafetyCheck, Optional.empty());
     }
   }
 

@@ -360,13 +360,7 @@ final class ClusteredArrayJoiner {
             devices, node.membership(), node.settings().maxNodes(), node.env().io());
     var checksums =
         new ClusterChecksumCoordinator(
-            lockspace,
-            slots,
-            token,
-            changes,
-            messageHandler,
-            startOptions.checksumSupport(),
-            node.env());
+            lockspace, slots, token, changes, messageHandler, node.env());
     var takeover =
         new DeadNodeTakeover(
             lockspace, slots, token, changes, messageHandler, fencer, checksums, node.env());

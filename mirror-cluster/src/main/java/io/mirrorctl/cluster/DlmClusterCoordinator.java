@@ -2,7 +2,6 @@ package io.mirrorctl.cluster;
 
 import com.google.common.collect.ImmutableMap;
 import io.mirrorctl.core.array.ArrayException;
-import io.mirrorctl.core.array.ChecksumSupport;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.ClusterPort.AvailableDisks;
 import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
@@ -226,11 +225,6 @@ final class DlmClusterCoordinator implements ClusterPort {
   @Override
   public Optional<BitSet> writtenBlocks(int slot, long first, int count) throws IOException {
     return checksums.writtenBlocks(slot, first, count);
-  }
-
-  @Override
-  public ChecksumSupport checksumSupport() {
-    return checksums.support();
   }
 
   @Override

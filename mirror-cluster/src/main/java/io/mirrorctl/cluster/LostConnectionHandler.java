@@ -5,12 +5,9 @@ import static com.google.common.collect.ImmutableSet.toImmutableSet;
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.block.DiskServerSessionRecovery;
 import io.mirrorctl.core.block.LostSession;
-import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.dlm.log.Slf4jLoggerBridge;
-import io.mirrorctl.dlm.member.ClusterRoster;
-import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.message.Answer;
 import io.mirrorctl.dlm.message.ClusterMessage;
 import io.mirrorctl.dlm.message.ClusterMessage.Cut;
@@ -200,9 +197,7 @@ final class LostConnectionHandler {
     try (ArrayTokenLock.Handle held = token.acquireForMemberChange()) {
       pathCheck.checkNotAbandoned();
       Optional<ArrayControl> array = messageHandler.control();
-      if (array.isPresent()
-          && array.get().withAbandonedWrites().isEmpty()
-          && allPeersSupportCut(slots, store)) {
+      if (array.isPresent() && array.get().withAbandonedWrites().isEmpty()) {
         List<TerminatedSession> terminated = terminateLostSessions(held, array.get());
         if (!terminated.isEmpty() && !isPartitioned(held, array.get())) {
           abandon(terminated);
@@ -218,22 +213,6 @@ final class LostConnectionHandler {
   private boolean isPartitioned(ArrayTokenLock.Handle held, ArrayControl array) throws IOException {
     Optional<PartitionResolver> partitions = pathCheck.partitions();
     return partitions.isPresent() && partitions.get().isPartitioned(held, array);
-  }
-
-  /**
-   * Returns whether all other nodes understand the {@code Cut} message, which reports a lost
-   * session with a disk server. Every node must understand the message, because any node might have
-   * to redeliver it if the sender dies. A node halts if it cannot decode a message that it must
-   * redeliver.
-   */
-  static boolean allPeersSupportCut(BitmapSlotLocks slots, Store store) throws IOException {
-    for (Incarnation other : slots.peerNodes()) {
-      if (!Await.uninterruptibly(
-          ClusterRoster.supportsCut(store, other), "reading the entry of " + other)) {
-        return false;
-      }
-    }
-    return true;
   }
 
   /**

@@ -19,7 +19,6 @@ import io.mirrorctl.dlm.message.ClusterMessage.Cut;
 import io.mirrorctl.dlm.record.ClusterTextRecord;
 import io.mirrorctl.dlm.record.ClusterTextRecordStore;
 import io.mirrorctl.dlm.store.Bytes;
-import io.mirrorctl.dlm.store.Store;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.ByteBuffer;
@@ -44,9 +43,9 @@ import org.jspecify.annotations.Nullable;
  * member, and the others could not leave.
  *
  * <p>The messages are {@link Application} messages, for the reason given in {@link
- * ChecksumMessages}. A node refuses them if it runs an earlier release or has an explicit {@link
- * PathPolicy}, and no side is picked then. The reports are too long for an answer, so the nodes
- * exchange them through a ZooKeeper record.
+ * ChecksumMessages}. A node refuses them if it has an explicit {@link PathPolicy}, and no side is
+ * picked then. The reports are too long for an answer, so the nodes exchange them through a
+ * ZooKeeper record.
  *
  * <p>Threading: any thread except the event loop. The caller of a method with a handle must hold
  * the token for a member change. All methods except {@link #setClients} block.
@@ -70,7 +69,6 @@ final class PartitionResolver {
   private final Lockspace lockspace;
   private final BitmapSlotLocks slots;
   private final DiskPathFailureCheck pathCheck;
-  private final Store store;
   private final ClusterTextRecordStore records;
   private final String key;
   private volatile ArrayClients clients = ArrayClients.NONE;
@@ -87,7 +85,6 @@ final class PartitionResolver {
     this.lockspace = lockspace;
     this.slots = slots;
     this.pathCheck = pathCheck;
-    this.store = node.store();
     this.records = ClusterTextRecordStore.overwritingUnreadable(node, "paths");
     this.key = array.toString();
   }
@@ -133,9 +130,6 @@ final class PartitionResolver {
    */
   boolean keepArrayOrPrepareToLeave(ArrayTokenLock.Handle held, ArrayControl array)
       throws IOException {
-    if (!allPeersDecodeMessages()) {
-      return false;
-    }
     Optional<Decision> won = decide(held, array).filter(this::isWon);
     if (won.isPresent()) {
       boolean _ = stopLosers(held, array, won.get().losers());
@@ -159,16 +153,8 @@ final class PartitionResolver {
         .anyMatch(number -> pathCheck.mayStillRespond(array, number));
   }
 
-  private boolean allPeersDecodeMessages() throws IOException {
-    // Cut is more recent than Application.
-    return LostConnectionHandler.allPeersSupportCut(slots, store);
-  }
-
   private Optional<Decision> decide(ArrayTokenLock.Handle held, ArrayControl array)
       throws IOException {
-    if (!allPeersDecodeMessages()) {
-      return Optional.empty();
-    }
     List<PathReport> reports = new ArrayList<>(collect(held, List.of(message(SURVEY, 0))));
     if (reports.isEmpty()) {
       return Optional.empty();

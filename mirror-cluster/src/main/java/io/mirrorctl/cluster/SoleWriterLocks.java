@@ -50,9 +50,6 @@ final class SoleWriterLocks {
   /** The locks that this node holds as the sole writer. */
   private List<Lock> claimed = List.of();
 
-  /** The generation of the lockspace in which a node of an earlier release has refused a claim. */
-  private volatile long unsupportedGeneration = -1;
-
   private volatile boolean yielded;
   private volatile boolean stopped;
   private volatile Runnable releaseListener = () -> {};
@@ -86,8 +83,7 @@ final class SoleWriterLocks {
 
   /** Tries to make this node the sole writer, and returns whether it has succeeded. */
   boolean claim() throws IOException {
-    long generation = lockspace.view().generation();
-    if (stopped || generation == unsupportedGeneration) {
+    if (stopped) {
       return false;
     }
     try (ArrayTokenLock.Handle held = token.acquire()) {
@@ -99,9 +95,6 @@ final class SoleWriterLocks {
         return false; // W4
       }
       Optional<Delivery.Refused> refused = held.propose(ChecksumMessages.claim());
-      if (refused.filter(one -> ChecksumMessages.isUnrecognized(one.reason())).isPresent()) {
-        unsupportedGeneration = generation;
-      }
       return refused.isEmpty() && beginPeriod(active, deathsBefore);
     }
   }

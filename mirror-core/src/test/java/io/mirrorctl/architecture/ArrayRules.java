@@ -46,7 +46,7 @@ final class ArrayRules {
   private static final Pattern CONTRACT_TYPES =
       Pattern.compile(
           "(ArrayControl|ArrayEvent|ArrayException|ArrayOptions|ArrayStatus|ArrayWait"
-              + "|ChecksumSupport|ClusterPort|MemberState|Mismatch|NextBitmap|PeerChecksumRequestHandler"
+              + "|ClusterPort|MemberState|Mismatch|NextBitmap|PeerChecksumRequestHandler"
               + "|IncompleteArrayException|LateWriteImpact|LateWriteRange|SingleNodeCoordinator"
               + "|ReadPolicy|RefusedByPeerException|SearchTime|WritesInFlightException"
               + "|SnapshotHold|SoleWriterControl|SyncSpace"

@@ -107,13 +107,6 @@ final class ForwardedCommandSender {
   private final Map<NexusSession, Long> announced = new ConcurrentHashMap<>();
 
   /**
-   * Whether the other head is assumed to accept forwarded commands for the block ranges that it
-   * owns. A head that runs an earlier release takes ownership of a range instead of forwarding
-   * commands to the range's owner.
-   */
-  private volatile boolean peerSupportsVisits = true;
-
-  /**
    * Whether the other head appeared to be stalled at the last poll. The other head counts as
    * stalled if a command that was forwarded for one of its block ranges is overdue. While this flag
    * is set, this head locks the other head's block ranges itself instead of forwarding commands for
@@ -180,8 +173,7 @@ final class ForwardedCommandSender {
    * io.mirrorctl.scsi.LunMasterCommandForwarder#start}.
    */
   boolean start(Batch batch, ForwardedCommand forwarded) {
-    boolean takesVisits = peerSupportsVisits && !isPeerStalled;
-    if ((forwarded.targetsRangeOwner() && !takesVisits)
+    if ((forwarded.targetsRangeOwner() && isPeerStalled)
         || permits.hasQueuedThreads()
         || !permits.tryAcquire()) {
       return false;
@@ -512,9 +504,7 @@ final class ForwardedCommandSender {
      * own the affected blocks. Returns whether this head must execute the command itself.
      */
     private boolean handleVisitOutcome(ForwardedCommandResult reply) {
-      if (reply.visit() == null) {
-        peerSupportsVisits = false;
-      } else if (reply.visit() == Visit.LAST) {
+      if (reply.visit() == Visit.LAST) {
         forwarded.acquireRangeNextTime();
       }
       return reply.status() != ScsiStatus.GOOD;

@@ -50,14 +50,7 @@ public final class PoolProtocol {
     text.line("pool", request.pool());
     request.node().ifPresent(n -> text.line("node", n.cluster(), n.node(), n.incarnation()));
     switch (request.operation()) {
-      case PoolRequest.Status(var detail) ->
-          text.line(
-              "operation",
-              switch (detail) {
-                case FILES -> "status";
-                case COSTS -> "status-with-costs";
-                case DAMAGE -> "status-with-damage";
-              });
+      case PoolRequest.Status _ -> text.line("operation", "status-with-damage");
       case PoolRequest.Supports(var feature) -> text.line("operation", feature.key());
       case PoolRequest.Create(var file, var size) -> writeSized(text, "create", file, size);
       case PoolRequest.Extend(var file, var size) -> writeSized(text, "extend", file, size);
@@ -152,9 +145,7 @@ public final class PoolProtocol {
 
   private static PoolRequest.Operation readOperation(TextRecordReader lines) {
     return switch (lines.value("operation")) {
-      case "status" -> new PoolRequest.Status(PoolRequest.Detail.FILES);
-      case "status-with-costs" -> new PoolRequest.Status(PoolRequest.Detail.COSTS);
-      case "status-with-damage" -> new PoolRequest.Status(PoolRequest.Detail.DAMAGE);
+      case "status-with-damage" -> new PoolRequest.Status();
       case "combined-checksums" -> new PoolRequest.Supports(ClusterFeature.COMBINED_CHECKSUMS);
       case "recovery" -> new PoolRequest.Supports(ClusterFeature.RECOVERY);
       case "create" -> new PoolRequest.Create(file(lines, "file"), size(lines));

@@ -24,19 +24,9 @@ public record PoolRequest(UUID pool, Optional<NodeIdentity> node, Operation oper
   public sealed interface Operation {}
 
   /** The operation {@link Pool#status}. */
-  public record Status(Detail detail) implements Operation {}
+  public record Status() implements Operation {}
 
-  /**
-   * What a status includes, each in addition to the previous one. A server rejects a detail that
-   * its release lacks as invalid.
-   */
-  public enum Detail {
-    FILES,
-    COSTS,
-    DAMAGE
-  }
-
-  /** Asks whether the server supports a feature. Earlier releases reject it as invalid. */
+  /** Asks whether the server supports a feature. Only nodes of release 0.6 send it. */
   public record Supports(ClusterFeature feature) implements Operation {}
 
   /** The operation {@link Pool#create}. */

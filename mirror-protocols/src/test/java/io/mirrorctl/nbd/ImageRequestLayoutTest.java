@@ -26,9 +26,7 @@ class ImageRequestLayoutTest {
 
   @Test
   void requests() {
-    assertLayout(new PoolRequest.Status(PoolRequest.Detail.COSTS), "operation status-with-costs\n");
-    assertLayout(
-        new PoolRequest.Status(PoolRequest.Detail.DAMAGE), "operation status-with-damage\n");
+    assertLayout(new PoolRequest.Status(), "operation status-with-damage\n");
     assertLayout(
         new PoolRequest.MarkImage(ImageRig.MONDAY, true),
         "operation mark-image\n" + MONDAY + "damaged yes\n");
@@ -49,17 +47,17 @@ class ImageRequestLayoutTest {
   }
 
   @Test
-  void aStatusWithoutDamageHasTheEarlierLayout() throws PoolException {
-    String earlier =
+  void onlyADamagedImageHasALineAboutDamage() throws PoolException {
+    String intact =
         REPLY
             + "sector 512\nspace 9 1 1 1 1.0\n"
             + MONDAY
             + "image finished 4096\npath /p\nadded 1\n";
-    var reply = (PoolReply.Status) PoolProtocol.decodeReply(earlier + "damaged yes\n", "server");
-    var plain = new PoolReply.Status(reply.status().withoutDamage());
+    var reply = (PoolReply.Status) PoolProtocol.decodeReply(intact + "damaged yes\n", "server");
+    var plain = (PoolReply.Status) PoolProtocol.decodeReply(intact, "server");
 
     assertThat(reply.status().images().getFirst().damaged()).isTrue();
-    assertThat(PoolProtocol.encodeSuccess(plain)).isEqualTo(earlier);
-    assertThat(PoolProtocol.decodeReply(earlier, "server")).isEqualTo(plain);
+    assertThat(PoolProtocol.encodeSuccess(plain)).isEqualTo(intact);
+    assertThat(plain.status().images().getFirst().damaged()).isFalse();
   }
 }

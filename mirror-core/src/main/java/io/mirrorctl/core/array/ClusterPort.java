@@ -234,11 +234,6 @@ public interface ClusterPort {
    */
   default void keepsChecksums(boolean value) throws IOException {}
 
-  /** Returns which checksums the cluster supports. */
-  default ChecksumSupport checksumSupport() {
-    return ChecksumSupport.FULL;
-  }
-
   /**
    * Acquires the resync permit, which is the exclusive right to copy data between members. This
    * method waits until no other node holds the permit. Closing the permit releases it.

@@ -53,12 +53,10 @@ public record NewVolume(
    * array does not get the mark of one that was never written.
    *
    * @param raidDisks the number of roles, of which those without a file are vacant
-   * @param kind the kind of the checksums in the files
    */
-  public void writeFilled(
-      List<? extends BlockDevice> members, int raidDisks, ChecksumKind kind, Env env)
+  public void writeFilled(List<? extends BlockDevice> members, int raidDisks, Env env)
       throws IOException {
-    write(members, raidDisks, Optional.of(kind), env);
+    write(members, raidDisks, Optional.of(ChecksumKind.COMBINED), env);
   }
 
   private void write(

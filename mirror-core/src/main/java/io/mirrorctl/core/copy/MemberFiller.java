@@ -38,7 +38,6 @@ public final class MemberFiller {
   private final List<DataFinder> cloned;
   private final long dataOffset;
   private final long sizeBytes;
-  private final ChecksumKind kind;
   private final ChecksumPageWriter checksums;
   private final TaskWindow<BlockChecksums> tasks;
   private final AlignedBuffers buffers = AlignedBuffers.shared();
@@ -46,9 +45,7 @@ public final class MemberFiller {
   /** The end of the last piece. */
   private long position;
 
-  private MemberFiller(
-      List<Member> members, VolumeLayout layout, UUID array, ChecksumKind kind, Env env) {
-    this.kind = kind;
+  private MemberFiller(List<Member> members, VolumeLayout layout, UUID array, Env env) {
     this.members = members;
     dataOffset = layout.dataOffsetBytes();
     sizeBytes = layout.sizeBytes();
@@ -57,7 +54,7 @@ public final class MemberFiller {
     checksums =
         new ChecksumPageWriter(
             new ChecksumArea(sizeBytes, layout.slots(), ChecksumArea.MAX_VALUES_PER_PAGE),
-            kind,
+            ChecksumKind.COMBINED,
             array,
             this::writeToAll);
     tasks = new TaskWindow<>(env);
@@ -65,14 +62,9 @@ public final class MemberFiller {
 
   /** Fills the members durably. The part of the volume after the image contains zeroes. */
   public static void fill(
-      List<Member> members,
-      VolumeLayout layout,
-      UUID array,
-      ChecksumKind kind,
-      ImageSource image,
-      Env env)
+      List<Member> members, VolumeLayout layout, UUID array, ImageSource image, Env env)
       throws IOException {
-    var filler = new MemberFiller(members, layout, array, kind, env);
+    var filler = new MemberFiller(members, layout, array, env);
     try (var _ = filler.tasks) {
       image.transferTo(filler::accept);
       filler.finish();
@@ -126,7 +118,7 @@ public final class MemberFiller {
           verify(member.device(), offset, piece, found);
         }
       }
-      return BlockChecksums.of(kind, offset, piece);
+      return BlockChecksums.of(ChecksumKind.COMBINED, offset, piece);
     } finally {
       buffers.release(found);
       buffers.release(piece);

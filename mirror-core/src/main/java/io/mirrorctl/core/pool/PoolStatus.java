@@ -2,8 +2,6 @@ package io.mirrorctl.core.pool;
 
 import java.util.List;
 import java.util.Optional;
-import java.util.OptionalLong;
-import java.util.function.Function;
 
 /**
  * The state of an available pool at one moment.
@@ -31,37 +29,6 @@ public record PoolStatus(
   /** Creates the status of a pool that cannot hold snapshots. */
   public PoolStatus(int sectorBytes, List<String> disks, PoolSpace space, List<PoolFile> files) {
     this(sectorBytes, disks, space, files, false, List.of());
-  }
-
-  /** Returns this status without the costs of snapshots, which earlier releases cannot read. */
-  public PoolStatus withoutCosts() {
-    return withCosts(_ -> OptionalLong.empty());
-  }
-
-  /** Returns this status without the damage of images, which earlier releases cannot read. */
-  public PoolStatus withoutDamage() {
-    return new PoolStatus(
-        sectorBytes,
-        disks,
-        space,
-        files,
-        reflinks,
-        images.stream().map(image -> image.withDamaged(false)).toList());
-  }
-
-  /** Completes the status from an earlier release, which charges a snapshot its full size. */
-  public PoolStatus withFullCosts() {
-    return withCosts(file -> OptionalLong.of(file.sizeBytes()));
-  }
-
-  private PoolStatus withCosts(Function<PoolFile, OptionalLong> nextSnapshot) {
-    return new PoolStatus(
-        sectorBytes,
-        disks,
-        space,
-        files.stream().map(file -> file.withSnapshotBytes(nextSnapshot.apply(file))).toList(),
-        reflinks,
-        images.stream().map(image -> image.withAddedBytes(OptionalLong.empty())).toList());
   }
 
   /** Returns the finished image of a snapshot, if the pool has it. */

@@ -23,7 +23,7 @@ import java.util.concurrent.atomic.AtomicReference;
  * <p>Threading: runs on one thread. Any thread may call {@link #isDue} and {@link #progress}.
  */
 final class ChecksumConversionAction implements SyncThread.Action {
-  /** The pause after an error, and while some host runs an earlier release. */
+  /** The pause after an error. */
   private static final long RETRY_NANOS = TimeUnit.SECONDS.toNanos(30);
 
   /** The pause while another array is being converted, and before a turn is repeated. */
@@ -81,10 +81,6 @@ final class ChecksumConversionAction implements SyncThread.Action {
 
   /** Returns whether a turn is worth the resync permit. If it is not, the action pauses. */
   boolean prepare() throws IOException {
-    if (!conversion.isSupported()) {
-      pause();
-      return false;
-    }
     // The beginning does not wait for other arrays, because it protects all new writes.
     if (conversion.hasBegun() && READING.get().contains(env.timer())) {
       pauseFor(SHORT_PAUSE_NANOS);

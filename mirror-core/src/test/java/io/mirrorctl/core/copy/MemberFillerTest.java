@@ -8,7 +8,6 @@ import io.mirrorctl.core.array.ChecksumBench;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.NewVolume;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.format.ChecksumKind;
 import io.mirrorctl.core.format.VolumeLayout;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
@@ -40,7 +39,6 @@ class MemberFillerTest {
         files.stream().map(file -> new MemberFiller.Member(file, Optional.empty())).toList(),
         layout,
         ARRAY,
-        ChecksumKind.COMBINED,
         sink -> sink.accept(OFFSET, ByteBuffer.wrap(data)),
         Env.system());
   }
@@ -52,8 +50,7 @@ class MemberFillerTest {
     List<SimDisk> files = files(layout);
     fill(layout, files);
     assertThat(files).allMatch(file -> file.unflushedSectors() == 0);
-    new NewVolume("db", ARRAY, layout, 512, Optional.empty())
-        .writeFilled(files, 2, ChecksumKind.COMBINED, Env.system());
+    new NewVolume("db", ARRAY, layout, 512, Optional.empty()).writeFilled(files, 2, Env.system());
     ChecksumBench.assertStoredChecksumsValid(files);
 
     files.get(damaged).corrupt(layout.dataOffsetBytes() + OFFSET + 3584, new byte[1024]);

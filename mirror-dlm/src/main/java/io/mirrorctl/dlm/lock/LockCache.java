@@ -89,12 +89,6 @@ final class LockCache {
       evictIfUnused(lock);
     } else if (!canGrantLocally(lock, record)) {
       grant.close();
-    } else if (!lockspace.cleaner().allSupportGrantBase()) {
-      // A node of the first release treats a cached lock as being in use, and restarts the
-      // numbering of its grants.
-      grant.close();
-      lockspace.cleaner().reserveGrantNumbers();
-      evictIfUnused(lock);
     } else if (grant.open(
         lockspace.grantNumber(lock.record().version()), lockspace.generation(), record.value())) {
       lock.rearmBlockingCallback();

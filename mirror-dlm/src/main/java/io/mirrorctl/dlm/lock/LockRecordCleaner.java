@@ -8,7 +8,6 @@ import io.mirrorctl.dlm.store.StoreOp;
 import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
-import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
@@ -28,10 +27,7 @@ import java.util.Set;
  * deleted record could then succeed by mistake. To prevent this, each deletion also increments the
  * version of the lockspace's view, which every lock commit checks. A deletion also changes the base
  * value from which grant numbers are computed ({@link GrantNumberOffsetCodec}). When the other
- * nodes see a new base, they know that records in their caches might have been deleted. The cleaner
- * deletes records only if every member supports deletions ({@link Standing#awareness}). A member
- * that does not support deletions can still join later, and might then issue grant numbers that are
- * lower than earlier ones.
+ * nodes see a new base, they know that records in their caches might have been deleted.
  *
  * <p>ZooKeeper compares only versions, so a commit cannot distinguish a recreated record from the
  * original. A temporary tombstone for each deleted record would make such a mix-up less likely.
@@ -73,9 +69,6 @@ final class LockRecordCleaner {
    */
   private static final Duration RESERVATION_DELAY_PER_MEMBER = Duration.ofMillis(100);
 
-  /** The delay before checking again whether all members support deletions. */
-  private static final Duration UNSUPPORTED_MEMBER_DELAY = Duration.ofMinutes(1);
-
   private final DefaultLockspace lockspace;
   private final LockspaceViewTracker viewTracker;
   private final Set<String> candidates = new LinkedHashSet<>();
@@ -87,7 +80,6 @@ final class LockRecordCleaner {
    */
   private final Set<String> rewritten = new LinkedHashSet<>();
 
-  private final Set<Long> capableIncarnations = new HashSet<>();
   private Optional<Loop.Timer> timer = Optional.empty();
   private Optional<Runnable> onFinished = Optional.empty();
   private boolean deletionEnabled;
@@ -134,14 +126,6 @@ final class LockRecordCleaner {
   private static boolean needsRecreation(int version) {
     return version != EntryVersionArithmetic.NONE
         && EntryVersionArithmetic.changeCount(version) >= MAX_CHANGES;
-  }
-
-  /**
-   * Returns whether all members are known to compute their grant numbers from the shared base
-   * value; see {@link GrantNumberOffsetCodec}.
-   */
-  boolean allSupportGrantBase() {
-    return members().stream().allMatch(other -> capableIncarnations.contains(other.incarnation()));
   }
 
   /**
@@ -239,17 +223,9 @@ final class LockRecordCleaner {
   }
 
   private void step() {
-    List<SlotState.Member> members = members();
-    capableIncarnations.retainAll(members.stream().map(SlotState.Member::incarnation).toList());
-    Optional<SlotState.Member> unknown =
-        members.stream()
-            .filter(other -> !capableIncarnations.contains(other.incarnation()))
-            .findFirst();
     boolean done = candidates.isEmpty() && listed.isEmpty() && !fullScanDue;
     if (done && !isReservationDue()) {
       endPass(DELAY_PER_MEMBER);
-    } else if (unknown.isPresent()) {
-      checkMemberSupport(unknown.get());
     } else if (fullScanDue) {
       fullScanDue = false;
       lockspace.onResult(
@@ -263,24 +239,6 @@ final class LockRecordCleaner {
     } else {
       readBatch(nextBatch());
     }
-  }
-
-  private void checkMemberSupport(SlotState.Member other) {
-    Optional<String> entry = lockspace.standing().awareness(other.node(), other.incarnation());
-    if (entry.isEmpty()) {
-      endPass(UNSUPPORTED_MEMBER_DELAY);
-      return;
-    }
-    lockspace.onResult(
-        lockspace.store().read(entry.get()),
-        found -> {
-          if (found.isPresent()) {
-            capableIncarnations.add(other.incarnation());
-            continuePass();
-          } else {
-            endPass(UNSUPPORTED_MEMBER_DELAY);
-          }
-        });
   }
 
   private List<String> nextBatch() {

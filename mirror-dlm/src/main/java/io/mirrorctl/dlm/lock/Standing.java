@@ -56,16 +56,6 @@ public interface Standing {
   }
 
   /**
-   * Returns the path of the store entry in which a node's incarnation advertises its capabilities.
-   * If the entry exists, that incarnation supports the deletion and recreation of lock records. The
-   * entry disappears when the incarnation's session ends. Returns empty if the path cannot be
-   * determined.
-   */
-  default Optional<String> awareness(int node, long incarnation) {
-    return Optional.empty();
-  }
-
-  /**
    * Returns the reason why this incarnation has ended, or empty if it is still running. Once the
    * incarnation has ended, {@link #check} can fail.
    */

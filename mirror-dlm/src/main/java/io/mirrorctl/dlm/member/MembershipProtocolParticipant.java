@@ -36,6 +36,7 @@ final class MembershipProtocolParticipant implements Standing {
   private final Duration sessionTimeout;
   private final LeaseRenewer renewer;
   private final MembershipChangeStageRunner stageRunner;
+  private final OldReleaseRefusal oldReleases;
   private volatile Set<Long> view = Set.of();
   private volatile long nextIncarnation;
   private boolean stageRunning;
@@ -59,6 +60,7 @@ final class MembershipProtocolParticipant implements Standing {
     loop = member.loop();
     lease = member.lease();
     self = entered.id();
+    oldReleases = new OldReleaseRefusal(member);
     session = entered.session();
     // Use the timeout recorded in the view, because a later connection may have a different one.
     sessionTimeout =
@@ -322,13 +324,17 @@ final class MembershipProtocolParticipant implements Standing {
   }
 
   /**
-   * Updates the view to exclude the members that are confirmed dead, have left or are unreachable.
+   * Updates the view to exclude the members that are confirmed dead, have left or are unreachable,
+   * and refuses old releases.
    */
   void removeDepartedMembers(ClusterView now) {
     Optional<String> ejectionReason = session.peers().ejectionReason(self);
     if (ejectionReason.isPresent() && !hasEnded()) {
       member.onEjected(ejectionReason.get());
       return;
+    }
+    if (!hasEnded()) {
+      oldReleases.check(self, now);
     }
     if (removing
         || hasEnded()
@@ -395,11 +401,6 @@ final class MembershipProtocolParticipant implements Standing {
   @Override
   public boolean hasLease() {
     return lease.isValid();
-  }
-
-  @Override
-  public Optional<String> awareness(int node, long incarnation) {
-    return Optional.of(MembershipZnodes.capabilityMarker(new Incarnation(node, incarnation)));
   }
 
   @Override

@@ -156,10 +156,23 @@ final class MembershipStateMachine {
   }
 
   private void withdrawJoin() {
-    JoinResult result =
+    withdrawJoin(
         new JoinResult.Timeout(
             "node %d has not joined in %d ms; it waited for: %s"
-                .formatted(settings.node(), joinTimeout.toMillis(), describeRegroupWait(view())));
+                .formatted(settings.node(), joinTimeout.toMillis(), describeRegroupWait(view()))));
+  }
+
+  /** Leaves the cluster for a reason that a retry would not remove. */
+  void refuseMembership(String why) {
+    if (phase == Phase.JOINING) {
+      withdrawJoin(new JoinResult.Fault("node %d cannot join: %s".formatted(settings.node(), why)));
+    } else {
+      // A reconnection has delayed the reason until the join was complete.
+      halt(HaltCode.REMOVED, why);
+    }
+  }
+
+  private void withdrawJoin(JoinResult result) {
     if (isSuspended()) {
       failJoin(result);
     } else {

@@ -78,10 +78,6 @@ record NodeMembershipRecord(
     return parameters.containsKey(FEATURE_PREFIX + feature.key());
   }
 
-  boolean supportsCut() {
-    return parameters.containsKey(CUT);
-  }
-
   private Agent reportedAgent(String parameter) {
     String value = parameters.get(parameter);
     if (value == null) {

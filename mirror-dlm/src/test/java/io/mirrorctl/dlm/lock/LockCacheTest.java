@@ -227,29 +227,6 @@ class LockCacheTest {
   }
 
   @Test
-  void noLockIsCachedWhileANodeOfTheFirstReleaseIsAMember() {
-    RigNode a = member();
-    Lock ours = cachedLock(a, "r");
-    RigNode old = rig.node();
-    rig.await(
-        old.store.commit(
-            List.of(new StoreOp.Delete(old.awareness(old.node(), 0).orElseThrow(), 0))));
-    old.lockspace = ((JoinOutcome.Joined) rig.await(old.join(LockRig.SETTINGS))).lockspace();
-    rig.simulation.run(Duration.ofMillis(100));
-    assertThat(resource(old, "r").held()).extracting(LockTable.Held::mode).containsExactly(NL);
-    for (int i = 0; i < 10; i++) {
-      a.grant(ours, EX);
-      assertThat(ours.convert(NL)).isNotDone();
-      rig.simulation.run(Duration.ofMillis(100));
-    }
-    a.grant(ours, EX);
-    var waiting = old.lockspace.lock("r").convert(EX);
-    rig.settle();
-    a.grant(ours, NL);
-    assertThat(rig.await(waiting)).isInstanceOf(LockOutcome.Granted.class);
-  }
-
-  @Test
   void unlockingRemovesALockFromTheCache() {
     RigNode a = member();
     RigNode b = member();

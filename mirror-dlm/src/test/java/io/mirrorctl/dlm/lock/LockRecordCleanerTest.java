@@ -120,19 +120,6 @@ class LockRecordCleanerTest {
   }
 
   @Test
-  void nothingIsRemovedWhileAMemberDoesNotSupportCleanup() {
-    RigNode old = rig.member();
-    rig.await(
-        old.store.commit(
-            List.of(new StoreOp.Delete(old.awareness(old.node(), 0).orElseThrow(), 0))));
-    RigNode a = member();
-    rig.await(held(a, "order", EX).unlock());
-    assertThat(records()).containsExactly("order");
-    rig.await(old.lockspace.leave(Lockspace.Leaving.CLEAN));
-    assertThat(records()).isEmpty();
-  }
-
-  @Test
   void aNodeWithAStaleCacheDoesNotOverwriteARecreatedRecord() {
     RigNode a = member();
     RigNode b = member();

@@ -15,7 +15,6 @@ import java.util.Arrays;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
-import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.UnaryOperator;
@@ -159,10 +158,7 @@ final class LockRig {
     private void enter() {
       rig.await(
           store.commit(
-              List.of(
-                  new StoreOp.Create(path(), Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL),
-                  new StoreOp.Create(
-                      "/aware-" + number, Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL))));
+              List.of(new StoreOp.Create(path(), Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL))));
     }
 
     CompletableFuture<JoinOutcome> join(LockspaceSettings settings) {
@@ -230,11 +226,6 @@ final class LockRig {
     @Override
     public boolean hasLease() {
       return !leaseExpired;
-    }
-
-    @Override
-    public Optional<String> awareness(int node, long ofIncarnation) {
-      return Optional.of("/aware-" + node);
     }
 
     @Override

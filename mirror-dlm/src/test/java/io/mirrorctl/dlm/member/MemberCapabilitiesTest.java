@@ -2,6 +2,7 @@ package io.mirrorctl.dlm.member;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.core.env.ClusterFeature;
 import io.mirrorctl.dlm.simulation.MemoryPeers;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.Store;
@@ -18,8 +19,8 @@ class MemberCapabilitiesTest {
     id %s
     session-timeout-millis 9000
     lease-millis 6000
-    parameter mirrorctl.arbiter no
-    %sparameter mirrorctl.fence-agent no
+    %sparameter mirrorctl.arbiter no
+    parameter mirrorctl.fence-agent no
     """
         .formatted(MembershipRecordFormat.formatIncarnation(id), parameter);
   }
@@ -46,14 +47,15 @@ class MemberCapabilitiesTest {
   }
 
   @Test
-  void aMemberSupportsSessionTerminationOnlyIfItAnnouncesIt() {
+  void aMemberSupportsAFeatureOnlyIfItAnnouncesIt() {
     create(MembershipZnodes.CLUSTER, "");
     create(MembershipZnodes.NODES, "");
-    Incarnation current = member(1, "parameter mirrorctl.cut yes\n");
+    Incarnation current = member(1, "parameter mirrorctl.access yes\n");
     Incarnation released = member(2, "");
 
-    assertThat(done(ClusterRoster.supportsCut(store, current))).isTrue();
-    assertThat(done(ClusterRoster.supportsCut(store, released))).isFalse();
-    assertThat(done(ClusterRoster.supportsCut(store, new Incarnation(3, 7)))).isFalse();
+    assertThat(done(ClusterRoster.supports(store, current, ClusterFeature.ACCESS))).isTrue();
+    assertThat(done(ClusterRoster.supports(store, released, ClusterFeature.ACCESS))).isFalse();
+    assertThat(done(ClusterRoster.supports(store, new Incarnation(3, 7), ClusterFeature.ACCESS)))
+        .isFalse();
   }
 }

@@ -4,7 +4,6 @@ import com.google.common.collect.ImmutableList;
 import io.mirrorctl.dlm.member.Diagnostics;
 import io.mirrorctl.dlm.member.Diagnostics.Agent;
 import java.util.List;
-import java.util.Optional;
 import java.util.function.IntFunction;
 
 /**
@@ -12,9 +11,7 @@ import java.util.function.IntFunction;
  * The component names are the JSON keys.
  *
  * @param nodes the nodes that are up and have a fence command
- * @param unknown the nodes that are up but do not report whether they have a fence command, such as
- *     nodes of the first release. Such a node waits for fencing only if it has a fence command of
- *     its own
+ * @param unknown the nodes that are up but do not report whether they have a fence command
  */
 public record FencingPolicyStatus(boolean required, List<String> nodes, List<String> unknown) {
   public FencingPolicyStatus {
@@ -39,18 +36,6 @@ public record FencingPolicyStatus(boolean required, List<String> nodes, List<Str
             ? "no node has a fence command: after a node fails, power it off so that it"
                 + " cannot corrupt data, and then run mirrorctl eject NODE --fenced"
             : "by the fence command of " + String.join(", ", nodes);
-    return "required, " + who + warning().map(text -> "; " + text).orElse("");
-  }
-
-  /**
-   * Returns a warning if fencing is required but some nodes run the first mirrorctl release.
-   * First-release nodes might take over from a dead node without waiting for the fence command.
-   */
-  Optional<String> warning() {
-    return required && !unknown.isEmpty()
-        ? Optional.of(
-            "nodes of an older release (%s) will not wait for fencing without --fence: upgrade them"
-                .formatted(String.join(", ", unknown)))
-        : Optional.empty();
+    return "required, " + who;
   }
 }

@@ -2,7 +2,6 @@ package io.mirrorctl.node.cluster;
 
 import static java.util.stream.Collectors.toSet;
 
-import com.google.common.collect.Sets;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.member.ClusterRoster;
 import io.mirrorctl.dlm.member.Incarnation;
@@ -36,16 +35,12 @@ record NodeDepartureRecorder(Store store, int ownNumber, InstantSource clock) {
   private static final Duration TIMEOUT = Duration.ofSeconds(5);
   private static final String QUERY_DESCRIPTION = "the last-seen times of the nodes";
 
-  /**
-   * Records the death of another node. Only one of the surviving nodes records the death. Nodes
-   * that run earlier releases never record deaths.
-   */
+  /** Records the death of another node. Only one of the surviving nodes records the death. */
   void recordDeath(Incarnation dead) {
     int number = dead.node();
     try {
       ClusterRoster roster = Await.response(ClusterRoster.read(store), TIMEOUT, QUERY_DESCRIPTION);
-      Set<Integer> recorders = Sets.difference(roster.nodes(), roster.legacyNodes());
-      if (recorders.stream().min(Integer::compare).equals(Optional.of(ownNumber))) {
+      if (roster.nodes().stream().min(Integer::compare).equals(Optional.of(ownNumber))) {
         update(lastSeen -> lastSeen.withLost(number, clock.millis()));
         // Recording a death and recording an ejection both write and then read, so at least one of
         // the two sees the other's write.

@@ -298,11 +298,6 @@ final class NodeIncarnationStarter {
           config.node(),
           config.cluster(),
           fencing.text());
-    } else {
-      fencing
-          .warning()
-          .ifPresent(
-              warning -> LOG.log(Level.WARNING, "cluster {0}: {1}", config.cluster(), warning));
     }
   }
 

@@ -142,15 +142,6 @@ record NodeNumberAssignment(
 
   private NodeNumberReusePolicy reusePolicy(
       NodeNumberMap known, NodeLastSeenTimes lastSeen, ClusterRoster roster) throws IOException {
-    if (!roster.legacyNodes().isEmpty()) {
-      throw refused(
-          ("all %d node numbers are assigned, and none can be reassigned while nodes of"
-                  + " an earlier release are in the cluster: %s; restart them with this release")
-              .formatted(
-                  NodeNumberMap.MAX_NUMBER,
-                  String.join(
-                      ", ", roster.legacyNodes().stream().sorted().map(known::nameOf).toList())));
-    }
     return new NodeNumberReusePolicy(
         known,
         roster,

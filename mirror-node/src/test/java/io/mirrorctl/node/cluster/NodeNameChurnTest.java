@@ -91,9 +91,7 @@ class NodeNameChurnTest {
           new NodeNumberReusePolicy(
                   known,
                   new ClusterRoster(
-                      bug == Bug.WHO_IS_THERE ? Set.of() : liveNodes.keySet(),
-                      Set.of(),
-                      Optional.empty()),
+                      bug == Bug.WHO_IS_THERE ? Set.of() : liveNodes.keySet(), Optional.empty()),
                   bug == Bug.SLOTS_THAT_WAIT ? Map.of() : tenures,
                   bug == Bug.WHO_MAY_BE_RESTARTING ? NodeLastSeenTimes.NONE : seen,
                   now)

@@ -163,41 +163,6 @@ class NodeNumberAssignmentTest {
   }
 
   @Test
-  void noNumberIsReusedWhileANodeOfAnEarlierReleaseIsAMember() throws Exception {
-    claimAll();
-    advanceClock(Duration.ofHours(1));
-    try (LockManager _ = LockManager.join(cluster(), 7)) {
-      makeEarlierRelease(7);
-      assertThatThrownBy(() -> claim("new"))
-          .hasMessageContaining("nodes of an earlier release are in the cluster: n7;");
-    }
-    assertThat(claim("new")).isEqualTo(1);
-  }
-
-  private void makeEarlierRelease(int node) {
-    String aware =
-        store.children("/cluster").join().stream()
-            .filter(name -> name.startsWith("aware-%d-".formatted(node)))
-            .findAny()
-            .orElseThrow();
-    CommitResult _ = store.commit(List.of(new StoreOp.Delete("/cluster/" + aware, 0))).join();
-  }
-
-  @Test
-  void aDeathIsRecordedEvenIfTheFirstSurvivorRunsAnEarlierRelease() throws Exception {
-    for (String name : List.of("old", "new", "dead")) {
-      claim(name);
-    }
-    try (LockManager _ = LockManager.join(cluster(), 1);
-        LockManager _ = LockManager.join(cluster(), 2)) {
-      makeEarlierRelease(1);
-      new NodeDepartureRecorder(store, 2, () -> Instant.ofEpochMilli(now.get()))
-          .recordDeath(new Incarnation(3, 3));
-    }
-    assertThat(NodeDepartureRecorder.readLastSeen(store).isLost(3)).isTrue();
-  }
-
-  @Test
   void anEjectedNodeIsNotLostWhetherItsDeathIsRecordedBeforeOrAfter() throws Exception {
     for (String name : List.of("keeper", "before", "after")) {
       claim(name);

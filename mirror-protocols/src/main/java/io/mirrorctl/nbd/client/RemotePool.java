@@ -2,7 +2,6 @@ package io.mirrorctl.nbd.client;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
-import io.mirrorctl.core.env.ClusterFeature;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.MemberFileSize;
@@ -20,12 +19,9 @@ import io.mirrorctl.nbd.PoolRequest;
 import io.mirrorctl.net.ProtocolViolation;
 import java.io.IOException;
 import java.time.Duration;
-import java.util.EnumSet;
-import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalLong;
-import java.util.Set;
 import java.util.UUID;
 import java.util.function.BooleanSupplier;
 
@@ -62,20 +58,17 @@ public record RemotePool(
   }
 
   private PoolStatus status(Exchange exchange) throws PoolException {
-    for (var detail : List.of(PoolRequest.Detail.DAMAGE, PoolRequest.Detail.COSTS)) {
-      try {
-        return status(exchange, detail);
-      } catch (PoolException e) {
-        if (e.reason() != Reason.INVALID) {
-          throw e;
-        }
+    try {
+      return require(exchange.call(new PoolRequest.Status()), PoolReply.Status.class).status();
+    } catch (PoolException e) {
+      if (e.reason() != Reason.INVALID) {
+        throw e;
       }
+      throw unavailable(
+          new IOException(
+              "its server runs release 0.5 or older, which cannot run beside this release; upgrade and restart that server",
+              e));
     }
-    return status(exchange, PoolRequest.Detail.FILES).withFullCosts();
-  }
-
-  private PoolStatus status(Exchange exchange, PoolRequest.Detail detail) throws PoolException {
-    return require(exchange.call(new PoolRequest.Status(detail)), PoolReply.Status.class).status();
   }
 
   @Override
@@ -110,25 +103,12 @@ public record RemotePool(
 
   @Override
   public boolean removeIf(MemberFileName file, BooleanSupplier isNeedless) throws PoolException {
-    OptionalLong ticket = removalTicket();
+    long ticket = require(call(new PoolRequest.RemovalTicket()), PoolReply.Ticket.class).ticket();
     if (!isNeedless.getAsBoolean()) {
       return false;
     }
-    var _ = call(new PoolRequest.Remove(file, ticket));
+    var _ = call(new PoolRequest.Remove(file, OptionalLong.of(ticket)));
     return true;
-  }
-
-  /** Returns empty if the server runs an earlier release, which does not limit the time. */
-  private OptionalLong removalTicket() throws PoolException {
-    try {
-      return OptionalLong.of(
-          require(call(new PoolRequest.RemovalTicket()), PoolReply.Ticket.class).ticket());
-    } catch (PoolException e) {
-      if (e.reason() != Reason.INVALID) {
-        throw e;
-      }
-      return OptionalLong.empty();
-    }
   }
 
   @Override
@@ -223,12 +203,6 @@ public record RemotePool(
     private final IdleConnections<PoolConnection> connections =
         new IdleConnections<>(PoolConnection::close);
     private volatile boolean closed;
-    private volatile Set<ClusterFeature> lacking = Set.of();
-
-    /** Returns whether the server lacked a feature when it was last reached. */
-    public boolean lacks(ClusterFeature feature) {
-      return lacking.contains(feature);
-    }
 
     /** Acts like {@link RemotePool#status}. */
     public PoolStatus status(RemotePool pool) throws PoolException {
@@ -238,40 +212,14 @@ public record RemotePool(
     private String exchange(RemotePool pool, PoolRequest.Operation operation) throws PoolException {
       try {
         return connections.query(
-            () -> connect(pool), connection -> connection.exchange(pool.encode(operation)));
+            () -> PoolConnection.open(pool.uri(""), pool.tls, pool.env),
+            connection -> connection.exchange(pool.encode(operation)));
       } catch (IOException e) {
         throw pool.unavailable(e);
       } finally {
         if (closed) {
           connections.clear();
         }
-      }
-    }
-
-    private PoolConnection connect(RemotePool pool) throws IOException {
-      PoolConnection connection = PoolConnection.open(pool.uri(""), pool.tls, pool.env);
-      try {
-        Set<ClusterFeature> unknown = EnumSet.noneOf(ClusterFeature.class);
-        for (ClusterFeature feature : ClusterFeature.values()) {
-          if (isUnknownOperation(
-              pool, connection.exchange(pool.encode(new PoolRequest.Supports(feature))))) {
-            unknown.add(feature);
-          }
-        }
-        lacking = unknown;
-        return connection;
-      } catch (IOException | RuntimeException | Error e) {
-        connection.close();
-        throw e;
-      }
-    }
-
-    private static boolean isUnknownOperation(RemotePool pool, String reply) {
-      try {
-        var _ = pool.decode(reply);
-        return false;
-      } catch (PoolException e) {
-        return e.reason() == Reason.INVALID;
       }
     }
 

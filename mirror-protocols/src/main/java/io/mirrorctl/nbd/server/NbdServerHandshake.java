@@ -96,9 +96,6 @@ final class NbdServerHandshake {
   private DiskClientIdentity client = new DiskClientIdentity.Unknown();
   private Optional<SessionId> session = Optional.empty();
 
-  /** Whether the client has sent a handshake option that nodes of earlier releases never send. */
-  private boolean sentNonLegacyOption;
-
   NbdServerHandshake(
       NbdServerContext server,
       ServerTls tls,
@@ -241,7 +238,6 @@ final class NbdServerHandshake {
           }
         }
         case NbdProtocolConstants.OPT_EXTENDED_HEADERS -> {
-          sentNonLegacyOption = true;
           data.requireEnd();
           headers = HeaderFormat.EXTENDED;
           replies.ack();
@@ -278,7 +274,6 @@ final class NbdServerHandshake {
         case NbdProtocolConstants.OPT_PLAIN_CLIENTS -> tls.reportPlainClients(data, replies);
         case NbdProtocolConstants.OPT_TEST_PATH -> replies.padding().ack();
         default -> {
-          sentNonLegacyOption = true;
           replies.error(
               NbdProtocolConstants.REP_ERR_UNSUP, "option %d is not known".formatted(option));
         }
@@ -434,7 +429,7 @@ final class NbdServerHandshake {
     boolean allocation = allocationExportName.equals(Optional.of(name));
     boolean readOnly = access.isReadOnly() || admission.isReadOnlyFor(export, client, opening);
     int flags = export.transmissionFlags(headers.supportsChunks(), readOnly);
-    if (!readOnly && !mayOfferMultiConn(allocation)) {
+    if (!readOnly && !mayOfferMultiConn()) {
       flags &= ~NbdProtocolConstants.FLAG_CAN_MULTI_CONN;
     }
     var validator =
@@ -445,15 +440,10 @@ final class NbdServerHandshake {
   /**
    * Returns whether the server may offer multiple connections to a client with write access. A disk
    * server does not offer multiple connections to an anonymous client, because it cannot tell which
-   * connections belong to that client. Nodes of earlier releases are an exception: they are
-   * anonymous, but never open more than one connection. Those nodes would refuse to reconnect if
-   * the server stopped offering multiple connections.
+   * connections belong to that client.
    */
-  private boolean mayOfferMultiConn(boolean allocation) {
-    boolean mayBeLegacyNode = headers.supportsChunks() && allocation && !sentNonLegacyOption;
-    return server.fences().isEmpty()
-        || !(client instanceof DiskClientIdentity.Unknown)
-        || mayBeLegacyNode;
+  private boolean mayOfferMultiConn() {
+    return server.fences().isEmpty() || !(client instanceof DiskClientIdentity.Unknown);
   }
 
   private void handleMetaContext(

@@ -12,7 +12,6 @@ import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.PoolException;
 import io.mirrorctl.core.pool.PoolException.Reason;
 import io.mirrorctl.core.pool.PoolMarker;
-import io.mirrorctl.core.pool.PoolStatus;
 import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.nbd.PoolReply;
 import io.mirrorctl.nbd.PoolRequest;
@@ -255,17 +254,11 @@ public final class ServedPool implements Closeable {
     if (request.operation() instanceof PoolRequest.Supports) {
       return new PoolReply.Done();
     }
-    if (request.operation() instanceof PoolRequest.Status(var detail)) {
+    if (request.operation() instanceof PoolRequest.Status) {
       if (request.node().isPresent()) {
         checkNode(check(), request.node().get());
       }
-      PoolStatus status = holding(mountLock, pool::status);
-      return new PoolReply.Status(
-          switch (detail) {
-            case FILES -> status.withoutDamage().withoutCosts();
-            case COSTS -> status.withoutDamage();
-            case DAMAGE -> status;
-          });
+      return new PoolReply.Status(holding(mountLock, pool::status));
     }
     NodeIdentity node =
         request

@@ -392,18 +392,7 @@ class DiskWritersTest {
   }
 
   @Test
-  void aNodeOfAnEarlierReleaseGetsTheSameExportFlagsAsBefore() throws Exception {
-    try (RawClient node = server.greeted()) {
-      assertThat(
-              flags(node, false)
-                  & (NbdProtocolConstants.FLAG_READ_ONLY
-                      | NbdProtocolConstants.FLAG_CAN_MULTI_CONN))
-          .isEqualTo(NbdProtocolConstants.FLAG_CAN_MULTI_CONN);
-    }
-  }
-
-  @Test
-  void aReconnectingNodeOfAnEarlierReleaseMayWriteWhileItsOldConnectionIsOpen() throws Exception {
+  void aReconnectingClientMayWriteWhileItsOldConnectionIsOpen() throws Exception {
     hold =
         DiskOperationGate.uninterruptible(
             disk, operation -> operation.kind() == SimOperation.Kind.WRITE);

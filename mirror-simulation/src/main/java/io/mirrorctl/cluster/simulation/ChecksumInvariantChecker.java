@@ -4,7 +4,6 @@ import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 
 import io.mirrorctl.cluster.ClusterArray;
 import io.mirrorctl.core.array.ArrayEvent;
-import io.mirrorctl.core.array.ChecksumSupport;
 import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.Mismatch;
 import io.mirrorctl.core.array.Scrubbing;
@@ -70,11 +69,6 @@ final class ChecksumInvariantChecker {
 
   /** Whether a block has been corrupted on all members. */
   private boolean hasDamage;
-
-  /**
-   * Whether old checksums may be converted. This happens late, so that it coincides with faults.
-   */
-  private boolean isUpgraded;
 
   ChecksumInvariantChecker(SimulatedCluster cluster) {
     this.cluster = cluster;
@@ -158,17 +152,11 @@ final class ChecksumInvariantChecker {
         array.sync().scrub(new Scrubbing.Correction.Mend()), this::onScrubReport);
   }
 
-  ChecksumSupport support() {
-    boolean converts = cluster.profile().faults().contains(SimulatedFaultType.CONVERT_CHECKSUMS);
-    return () -> converts && !isUpgraded ? List.of("a pool server") : List.of();
-  }
-
   /**
    * Converts the checksums to the combined kind, or leaves that to the background. Runs on a thread
    * of the node.
    */
   void convert(ClusterArray array) throws IOException {
-    isUpgraded = true;
     if (random.nextInt(3) == 0) {
       return;
     }

@@ -11,7 +11,6 @@ import io.mirrorctl.cluster.PeerAddedDiskFinder;
 import io.mirrorctl.cluster.reconcile.StartPermission;
 import io.mirrorctl.cluster.simulation.SimulationFaultTriggers.TriggerPoint;
 import io.mirrorctl.core.array.ArrayOptions;
-import io.mirrorctl.core.array.ChecksumSupport;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
@@ -519,10 +518,6 @@ final class SimulatedHost {
           new ClusterNode.StartOptions(
               inSyncRecords,
               permission.degraded() == StartPermission.Degraded.IF_PROVEN,
-              cluster
-                  .checksums()
-                  .map(ChecksumInvariantChecker::support)
-                  .orElse(ChecksumSupport.FULL),
               reAddsAutomatically() ? Optional.of(_ -> true) : Optional.empty()));
     }
 

@@ -1,6 +1,5 @@
 package io.mirrorctl.volume.lifecycle;
 
-import io.mirrorctl.core.format.ChecksumKind;
 import io.mirrorctl.core.pool.MemberFileSize;
 import io.mirrorctl.volume.state.VolumeRecords;
 import java.io.IOException;
@@ -26,7 +25,6 @@ public record VolumeContent(Set<UUID> preferredPools, long dataBytes, Filler fil
   /** Writes the data and its checksums to the temporary files of a volume, and closes them. */
   @FunctionalInterface
   public interface Filler {
-    /** Returns the kind of the checksums. */
-    ChecksumKind fill(VolumeRecords.Ownership ownership) throws IOException;
+    void fill(VolumeRecords.Ownership ownership) throws IOException;
   }
 }

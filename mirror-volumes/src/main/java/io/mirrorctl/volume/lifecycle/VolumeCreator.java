@@ -6,7 +6,6 @@ import io.mirrorctl.core.array.NewVolume;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.env.ByteSize;
-import io.mirrorctl.core.format.ChecksumKind;
 import io.mirrorctl.core.format.SuperblockArrayName;
 import io.mirrorctl.core.format.VolumeLayout;
 import io.mirrorctl.core.pool.MemberFileSize;
@@ -287,12 +286,11 @@ public final class VolumeCreator {
         ownership.check();
         pools.run(file.pool(), pool -> pool.create(file.fileName().asTemporary(), size));
       }
-      Optional<ChecksumKind> filled =
-          content.isPresent()
-              ? Optional.of(content.get().filler().fill(ownership))
-              : Optional.empty();
+      if (content.isPresent()) {
+        content.get().filler().fill(ownership);
+      }
       ownership.check();
-      format(record, filled);
+      format(record, content.isPresent());
       // A volume that was deleted in the meantime must not get final names.
       ownership.change(now -> now);
     } catch (IOException e) {
@@ -317,7 +315,7 @@ public final class VolumeCreator {
     return ownership.change(now -> now.withState(State.READY).withOwner(VolumeRecord.NO_OWNER));
   }
 
-  private void format(VolumeRecord record, Optional<ChecksumKind> filled) throws IOException {
+  private void format(VolumeRecord record, boolean filled) throws IOException {
     var volume =
         new NewVolume(
             record.name(),
@@ -337,8 +335,8 @@ public final class VolumeCreator {
                       open.register(
                           pool.open(file.fileName().asTemporary(), new DeviceAccess.Exclusive())));
                 }
-                if (filled.isPresent()) {
-                  volume.writeFilled(devices, record.files().size(), filled.get(), context.env());
+                if (filled) {
+                  volume.writeFilled(devices, record.files().size(), context.env());
                 } else {
                   volume.write(devices, context.env());
                 }

@@ -76,7 +76,6 @@ public final class Rollbacks {
 
   /** Performs the checks that concern neither the clients nor the data, and changes nothing. */
   public Plan plan(VolumeCopies.Source source, boolean noUndo) throws IOException {
-    context.host().checkRecoverySupport("a rollback");
     VolumeRecord volume = context.records().latest().ready(source.volume());
     try (SnapshotReader target = copies.open(source)) {
       Plan plan = RollbackRules.plan(context, volume, target.description(), noUndo);
@@ -104,7 +103,6 @@ public final class Rollbacks {
   public Result run(
       VolumeCopies.Source source, boolean noUndo, ClientBar clients, Progress progress)
       throws IOException, InterruptedException {
-    context.host().checkRecoverySupport("a rollback");
     VolumeRecord volume = context.records().latest().ready(source.volume());
     progress.report(Phase.WAITING, 0, 0);
     try (var readers = new RollbackSource(copies, source);

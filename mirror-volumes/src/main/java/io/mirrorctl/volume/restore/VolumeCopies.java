@@ -12,7 +12,6 @@ import io.mirrorctl.core.copy.MemberFiller;
 import io.mirrorctl.core.copy.SnapshotCopy;
 import io.mirrorctl.core.copy.SnapshotReader;
 import io.mirrorctl.core.env.ByteSize;
-import io.mirrorctl.core.format.ChecksumKind;
 import io.mirrorctl.core.format.VolumeLayout;
 import io.mirrorctl.core.pool.Pool;
 import io.mirrorctl.core.pool.PoolException;
@@ -175,8 +174,8 @@ public final class VolumeCopies {
         request.coherent());
   }
 
-  private ChecksumKind fillClone(
-      VolumeRecords.Ownership ownership, Opened snapshot, Progress progress) throws IOException {
+  private void fillClone(VolumeRecords.Ownership ownership, Opened snapshot, Progress progress)
+      throws IOException {
     SnapshotDescription original = snapshot.reader().description();
     Map<VolumeFile, SnapshotCopy> shared = new LinkedHashMap<>();
     Set<VolumeFile> spoiled = new HashSet<>();
@@ -196,7 +195,7 @@ public final class VolumeCopies {
                   progress.report(offset + data.remaining(), original.sizeBytes());
                   sink.accept(offset, data);
                 });
-    return fill(ownership, reporting, shared, spoiled);
+    fill(ownership, reporting, shared, spoiled);
   }
 
   /** Clones an image into a file of the same pool, and returns false if the pool has refused. */
@@ -249,7 +248,7 @@ public final class VolumeCopies {
    * @param shared the files that already share the blocks of a snapshot's copy
    * @param spoiled the files that hold an unknown part of a copy, and are erased first
    */
-  private ChecksumKind fill(
+  private void fill(
       VolumeRecords.Ownership ownership,
       ImageSource image,
       Map<VolumeFile, SnapshotCopy> shared,
@@ -271,16 +270,13 @@ public final class VolumeCopies {
             new MemberFiller.Member(
                 device, Optional.ofNullable(shared.get(file)).map(copy -> copy::reportDamage)));
       }
-      ChecksumKind kind = context.host().checksumSupport().kindOfNewChecksums();
       MemberFiller.fill(
           members,
           layout,
           record.uuid(),
-          kind,
           sink ->
               image.transferTo(whileWanted(ownership, whileFitting(record, shared.keySet(), sink))),
           context.env());
-      return kind;
     }
   }
 

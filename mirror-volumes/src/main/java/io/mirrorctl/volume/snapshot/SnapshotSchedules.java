@@ -73,9 +73,6 @@ public final class SnapshotSchedules {
 
   /** Sets the policy of a volume. This method itself neither takes nor deletes a snapshot. */
   public Change set(String name, SnapshotPolicy policy, boolean dryRun) throws IOException {
-    if (!policy.isOff()) {
-      context.host().checkRecoverySupport("a snapshot schedule");
-    }
     List<SnapshotInfo> all = snapshots.refresh();
     return context
         .records()

@@ -1,6 +1,5 @@
 package io.mirrorctl.volume.state;
 
-import io.mirrorctl.core.array.ChecksumSupport;
 import io.mirrorctl.volume.Volumes;
 import java.io.IOException;
 import java.util.List;
@@ -55,17 +54,6 @@ public interface VolumeHost {
    * most {@link VolumeLimits#MAX_NODES}, and no ordinary array has the name.
    */
   void checkNewVolume(String name) throws IOException;
-
-  /** Returns which checksums the nodes and the pool servers support. */
-  ChecksumSupport checksumSupport();
-
-  /**
-   * Throws unless all nodes, including stopped ones, and all pool servers support scheduled
-   * snapshots and rollback.
-   *
-   * @param what the subject of the refusal, such as "a rollback"
-   */
-  void checkRecoverySupport(String what) throws IOException;
 
   /** Returns the array with this UUID, if it is running on this node. */
   Optional<RunningVolume> running(UUID array);

@@ -8,7 +8,6 @@ import io.mirrorctl.core.NodeMirrorAssembler;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ArrayStatus;
-import io.mirrorctl.core.array.ChecksumSupport;
 import io.mirrorctl.core.array.ClusterPort.CurrentDiskRecord;
 import io.mirrorctl.core.array.internal.assembly.AssemblyNotice;
 import io.mirrorctl.core.array.internal.assembly.SharedArrayProperties;
@@ -60,7 +59,6 @@ public final class ArrayAssembler {
   private final Optional<ClusterMembership> membership;
   private final PeerAddedDiskLocator peerDiskLocator;
   private final DegradedStartPolicy degradedStartPolicy;
-  private final ChecksumSupport checksumSupport;
   private final Env env;
 
   /**
@@ -85,9 +83,7 @@ public final class ArrayAssembler {
       Optional<ClusterMembership> membership,
       PeerAddedDiskLocator peerDiskLocator,
       DegradedStartPolicy degradedStartPolicy,
-      ChecksumSupport checksumSupport,
       Env env) {
-    this.checksumSupport = checksumSupport;
     this.degradedStartPolicy = degradedStartPolicy;
     this.node = node;
     this.diskTimeout = diskTimeout;
@@ -226,7 +222,6 @@ public final class ArrayAssembler {
         new ClusterNode.StartOptions(
             degradedStartPolicy.inSyncRecords(),
             mode == DegradedStartMode.PROVEN_DEGRADED,
-            checksumSupport,
             Optional.of(isWanted)));
   }
 

@@ -24,7 +24,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
-import java.util.TreeSet;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
@@ -220,39 +219,11 @@ public final class PoolCatalog implements AutoCloseable {
     return NbdUri.hasNbdScheme(disk) ? NbdUri.parse(disk).withTls(false).toString() : disk;
   }
 
-  /**
-   * Returns the names of the nodes, including offline ones, that have not announced support for
-   * volumes. A node that has just joined is listed for a moment. This method blocks.
-   */
-  public List<String> nodesWithoutSupport() throws IOException {
-    return registry.isPresent() ? registry.get().nodesWithoutSupport() : List.of();
-  }
-
   /** Returns the nodes that lack a feature, even if they are offline. This method blocks. */
   public List<String> earlierNodes(ClusterFeature feature) throws IOException {
     return registry.isPresent()
         ? registry.get().nodesWithout(feature).stream().sorted().toList()
         : List.of();
-  }
-
-  /** Returns the nodes and pool servers that lack a feature. This method blocks. */
-  public List<String> earlierReleases(ClusterFeature feature) throws IOException {
-    Set<String> names = new TreeSet<>();
-    if (registry.isPresent()) {
-      registry.get().nodesWithout(feature).forEach(node -> names.add("node " + node));
-      awaitQueries(
-          probes.values().stream()
-              .filter(
-                  probe -> probe.result().status().isEmpty() && probe.result().failure().isEmpty())
-              .toList(),
-          REFRESH_WAIT);
-    }
-    probes.forEach((key, probe) -> {
-      if (probe.lacks(feature) && !ejected.contains(key.node())) {
-        names.add("the server of pool " + key.label());
-      }
-    });
-    return List.copyOf(names);
   }
 
   private List<Key> twins(Key key) {

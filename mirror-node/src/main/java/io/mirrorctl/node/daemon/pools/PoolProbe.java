@@ -3,7 +3,6 @@ package io.mirrorctl.node.daemon.pools;
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.env.ClusterFeature;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.Pool;
 import io.mirrorctl.core.pool.PoolException;
@@ -117,11 +116,6 @@ final class PoolProbe {
             failure.getCause() instanceof DeviceException cause
                 && cause.failure() == IoFailure.TIMEOUT)
         .isPresent();
-  }
-
-  /** Returns whether the pool is served by a release without a feature. */
-  boolean lacks(ClusterFeature feature) {
-    return poller.lacks(feature);
   }
 
   /** Returns a future that completes when a query that starts after this call has ended. */

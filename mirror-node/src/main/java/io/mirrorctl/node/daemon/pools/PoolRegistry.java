@@ -144,27 +144,6 @@ final class PoolRegistry {
     return names;
   }
 
-  /** Implements {@link PoolCatalog#nodesWithoutSupport}. */
-  List<String> nodesWithoutSupport() throws IOException {
-    List<ClusterMembers.Member> members = members();
-    List<OfflineNode> offline = expectedBack();
-    List<Entry> entries = read().entries();
-    Set<String> names = new TreeSet<>();
-    for (ClusterMembers.Member member : members) {
-      if (entries.stream()
-          .noneMatch(entry ->
-              entry.node.equals(member.name()) && entry.incarnation >= member.incarnation())) {
-        names.add(member.name());
-      }
-    }
-    for (OfflineNode node : offline) {
-      if (entries.stream().noneMatch(entry -> entry.node.equals(node.name()))) {
-        names.add(node.name());
-      }
-    }
-    return List.copyOf(names);
-  }
-
   /** Returns the nodes that run, or last ran, a release without a feature. */
   Set<String> nodesWithout(ClusterFeature feature) throws IOException {
     ClusterNode self = membership.node();

@@ -121,7 +121,6 @@ public final class NodeCore implements Closeable {
             membership,
             peerDiskLocator,
             new DegradedStartPolicy(config.scan(), membership, env),
-            () -> pools.earlierReleases(ClusterFeature.COMBINED_CHECKSUMS),
             env);
     var restartState = new RestartStateRecorder(catalog, events, env);
     this.arrays = new RunningArrayRegistry(starter, catalog, restartState, events, env);

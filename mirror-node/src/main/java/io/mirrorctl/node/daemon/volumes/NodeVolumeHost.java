@@ -4,11 +4,9 @@ import io.mirrorctl.cluster.ClusterArray;
 import io.mirrorctl.cluster.ClusterNode;
 import io.mirrorctl.cluster.reconcile.ArrayState;
 import io.mirrorctl.core.array.ArrayException;
-import io.mirrorctl.core.array.ChecksumSupport;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.SearchTime;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.env.ClusterFeature;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.Pool;
@@ -129,22 +127,6 @@ final class NodeVolumeHost implements VolumeHost {
   }
 
   @Override
-  public ChecksumSupport checksumSupport() {
-    return () -> pools.earlierReleases(ClusterFeature.COMBINED_CHECKSUMS);
-  }
-
-  @Override
-  public void checkRecoverySupport(String what) throws IOException {
-    List<String> earlier = pools.earlierReleases(ClusterFeature.RECOVERY);
-    if (!earlier.isEmpty()) {
-      throw ArrayException.failed(
-          "%s needs support from all nodes and pool servers, and %s not announced it; upgrade and start every host, or remove one that is gone with mirrorctl eject"
-              .formatted(
-                  what, String.join(", ", earlier) + (earlier.size() == 1 ? " has" : " have")));
-    }
-  }
-
-  @Override
   public void checkNewVolume(String name) throws IOException {
     ArrayState<RunningArray> state = arrays.state(name);
     Optional<RunningArray> instance =
@@ -167,12 +149,6 @@ final class NodeVolumeHost implements VolumeHost {
   }
 
   private void checkCluster(ClusterMembership cluster) throws IOException {
-    List<String> earlier = pools.nodesWithoutSupport();
-    if (!earlier.isEmpty()) {
-      throw ArrayException.failed(
-          "volumes need support from all nodes, and %s not announced it; upgrade and start every node, or remove one that is gone with mirrorctl eject"
-              .formatted(String.join(", ", earlier) + (earlier.size() == 1 ? " has" : " have")));
-    }
     Set<String> nodes = new HashSet<>();
     cluster.members().nodes().forEach(node -> nodes.add(node.name()));
     cluster.offlineNodes().forEach(node -> nodes.add(node.name()));

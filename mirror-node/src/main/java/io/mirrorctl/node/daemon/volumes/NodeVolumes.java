@@ -27,7 +27,6 @@ import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
-import java.util.Collection;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -307,11 +306,6 @@ public final class NodeVolumes implements Closeable {
     public boolean isRunningAfterDeletion(UUID uuid) throws IOException {
       declarations.reload();
       return !declarations.isReady(uuid) && arrays.uses(uuid);
-    }
-
-    @Override
-    public Collection<String> nodesWithoutSupport() throws IOException {
-      return pools.nodesWithoutSupport();
     }
   }
 }

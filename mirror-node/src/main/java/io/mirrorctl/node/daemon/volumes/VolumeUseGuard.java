@@ -14,7 +14,6 @@ import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
-import java.util.Collection;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Optional;
@@ -47,9 +46,6 @@ final class VolumeUseGuard {
 
     /** Returns whether this node still runs a volume that its current record no longer declares. */
     boolean isRunningAfterDeletion(UUID uuid) throws IOException;
-
-    /** Returns the names of the nodes that run an earlier release, and therefore no volumes. */
-    Collection<String> nodesWithoutSupport() throws IOException;
   }
 
   private final Optional<ClusterMembership> membership;
@@ -193,9 +189,7 @@ final class VolumeUseGuard {
       for (Duration pause = POLLS.first(); !peer.equals(node.self()); pause = POLLS.after(pause)) {
         Optional<String> answer = requests.answerOf(request, peer.number());
         refuseIfUsed(request, answer.orElse(""));
-        if (answer.isPresent()
-            || node.lockspaceContext().standing().isGone(peer.number())
-            || (pause.equals(POLLS.max()) && context.nodesWithoutSupport().contains(name))) {
+        if (answer.isPresent() || node.lockspaceContext().standing().isGone(peer.number())) {
           break;
         }
         if (env.millis() - start >= ANSWER_TIMEOUT.toMillis()) {

@@ -4,7 +4,6 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.LocalMirror;
-import io.mirrorctl.core.array.ChecksumSupport;
 import io.mirrorctl.core.array.NewFiles;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
@@ -77,7 +76,6 @@ class RunningArrayRegistryTest {
             Optional.empty(),
             locator,
             new DegradedStartPolicy(ScanConfig.NONE, Optional.empty(), env),
-            ChecksumSupport.FULL,
             env),
         catalog,
         new RestartStateRecorder(catalog, events, env),

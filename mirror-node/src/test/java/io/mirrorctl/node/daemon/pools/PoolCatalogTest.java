@@ -163,18 +163,14 @@ class PoolCatalogTest {
     ClusterMembership in1 = join(h1);
     ClusterMembership in2 = join(h2);
     catalog(h1, in1, sdb).close();
-    join(ClusterConfig.of("c", "old", zooKeeper)).leave();
     in1.leave();
-    Awaitility.await().atMost(TestTimeout.AFTER).until(() -> in2.offlineNodes().size() == 2);
+    Awaitility.await().atMost(TestTimeout.AFTER).until(() -> in2.offlineNodes().size() == 1);
     PoolMarker.retire(root.resolve("sdb"));
     PoolCatalog catalog = catalog(h2, in2);
     await(catalog, pools -> pools.size() == 1 && pools.getFirst().failure().isPresent());
     assertThat(catalog.refresh()).hasSize(1);
-    assertThat(catalog.nodesWithoutSupport()).containsExactly("old");
 
-    var _ = in2.operations().eject("old", false);
     var _ = in2.operations().eject("h1", false);
-    assertThat(catalog.nodesWithoutSupport()).isEmpty();
     await(catalog, List::isEmpty);
   }
 
@@ -188,23 +184,16 @@ class PoolCatalogTest {
     ClusterMembership in1 = join(h1);
     ClusterMembership in2 = join(h2);
     PoolCatalog second = catalog(h2, in2);
-    assertThat(second.nodesWithoutSupport()).containsExactly("h1");
 
     PoolCatalog first = catalog(h1, in1, sdb);
     await(second, pools -> available(pools, 1));
     assertThat(second.isLoaded()).isTrue();
-    assertThat(second.nodesWithoutSupport()).isEmpty();
     Pool old = second.find("h1:sdb").orElseThrow().pool();
     old.create(FILE, SIZE);
     assertThat(first.locate(old.location(FILE)).map(PoolCatalog.Location::file)).contains(FILE);
 
-    // A node that rejoins without publishing runs an earlier release.
     first.close();
     in1.leave();
-    assertThat(second.nodesWithoutSupport()).isEmpty();
-    var _ = join(h1);
-    assertThat(second.nodesWithoutSupport()).containsExactly("h1");
-
     second.close();
     var reset = ClusterConfig.of("c", "h1", zooKeeper("after"));
     PoolCatalog third = catalog(reset, join(reset), sdb);

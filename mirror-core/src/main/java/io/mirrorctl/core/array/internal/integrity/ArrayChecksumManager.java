@@ -225,10 +225,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
       ChecksumSubsystem active = createSubsystem(label.get().area());
       boolean decides =
           label.get().kind() == ChecksumKind.UNDECIDED && isAlone && !access.isReadOnly();
-      active
-          .table()
-          .advanceKind(
-              decides ? cluster.checksumSupport().kindOfNewChecksums() : label.get().kind());
+      active.table().advanceKind(decides ? ChecksumKind.COMBINED : label.get().kind());
       if (wasLabelErased) {
         active.table().markUnknown(SectorRange.coveringBytes(0, arrayBytes()));
       }
@@ -377,7 +374,7 @@ public final class ArrayChecksumManager implements PeerChecksumRequestHandler {
     damage.refresh(); // Sectors that are known to be damaged must not get new checksums.
 
     ChecksumSubsystem active = createSubsystem(area);
-    active.table().advanceKind(cluster.checksumSupport().kindOfNewChecksums());
+    active.table().advanceKind(ChecksumKind.COMBINED);
     active.table().markUnknown(SectorRange.coveringBytes(0, area.arrayBytes()));
     active.writer().clearAdoptedMarks(otherSlots());
     active.storage().writeLabel(Optional.of(new Label(area, true, active.table().kind())));

@@ -64,11 +64,6 @@ public final class AutomaticConversion {
     return attempt != null && attempt.isCurrent();
   }
 
-  /** Returns whether every node and pool server supports combined values. This method may block. */
-  public boolean isSupported() throws IOException {
-    return hasBegun() || cluster.checksumSupport().earlierReleases().isEmpty();
-  }
-
   /**
    * Makes all nodes produce combined values, unless they already do.
    *

@@ -46,12 +46,6 @@ public final class ChecksumConversion {
     advanceTo(
         ChecksumKind.CONVERTING,
         () -> {
-          List<String> earlier = cluster.checksumSupport().earlierReleases();
-          if (!earlier.isEmpty()) {
-            throw ArrayException.failed(
-                "the checksums cannot be converted, because an earlier release runs, or last ran, on %s; upgrade and restart every node and pool server, or remove a node that is gone with mirrorctl eject"
-                    .formatted(String.join(", ", earlier)));
-          }
           if (!subsystem.writer().mayStore()) {
             throw incomplete();
           }
