@@ -414,8 +414,10 @@ class ChecksumCommandsTest {
         .isEqualTo("all");
     assertThat(Cli.run("examine", a, "--json").json().at("/checksums/verify_all").asBoolean())
         .isTrue();
-    assertThat(Cli.run("create", "--help").out() + Cli.run("grow", "--help").out())
-        .doesNotContain("--verify-reads");
+    for (String command : List.of("create", "grow")) {
+      assertThat(Cli.run(command, "--help").out())
+          .containsPattern("--verify-reads=all\\|cached\\s+Has no effect");
+    }
   }
 
   @Test

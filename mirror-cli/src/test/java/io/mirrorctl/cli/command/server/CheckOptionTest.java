@@ -85,12 +85,14 @@ class CheckOptionTest {
     Files.writeString(directory.resolve("myid"), "1\n");
     String settings = "dataDir=%s\ninitLimit=5\nsyncLimit=5\nclientPort=1\n".formatted(directory);
     Path file = Files.writeString(directory.resolve("zoo.cfg"), settings);
-    assertThat(check("zookeeper " + file)).isEqualTo(2);
+    String command = "zookeeper %s --insecure zookeeper".formatted(file);
+    assertThat(check(command)).isEqualTo(2);
 
     Files.writeString(
         file,
         settings + "server.1=127.0.0.1:2:3\nserver.2=127.0.0.1:4:5\nserver.3=127.0.0.1:6:7\n");
-    assertThat(check("zookeeper " + file)).isZero();
+    assertThat(check("zookeeper " + file)).as("with ports that need no certificate").isEqualTo(2);
+    assertThat(check(command)).isZero();
     assertThat(directory.toFile().list()).containsExactlyInAnyOrder("myid", "zoo.cfg");
   }
 }
