@@ -32,13 +32,15 @@ class OlderServicesReportTest {
 
   @Test
   void theManualShowsWhatIsPrinted() {
+    Optional<BuildIdentity> old =
+        Optional.of(new BuildIdentity("0.6.0+20261230061456.g94472b2d5abc"));
     OlderServicesReport report =
         report(
-            new BuildIdentity("0.5.0+20261230061456.g94472b2d5abc"),
+            new BuildIdentity("0.6.0+20270102152010.g77ac1d6c25f4"),
             List.of(),
-            new RunningVersion("h1", "attach-worker", "vol", 7, Optional.empty()),
-            RunningVersion.of("h2", NODE, Optional.empty()),
-            RunningVersion.of("h2", ServiceKind.ZOOKEEPER, Optional.empty()));
+            new RunningVersion("h1", "attach-worker", "vol", 7, old),
+            RunningVersion.of("h2", NODE, old),
+            RunningVersion.of("h2", ServiceKind.ZOOKEEPER, old));
     assertThat(report.text().parts())
         .map(part -> ((CommandOutputReport.Line) part).text())
         .containsExactlyElementsOf(
