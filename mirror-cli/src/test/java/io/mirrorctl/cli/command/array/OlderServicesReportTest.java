@@ -38,7 +38,7 @@ class OlderServicesReportTest {
         report(
             new BuildIdentity("0.6.0+20270102152010.g77ac1d6c25f4"),
             List.of(),
-            new RunningVersion("h1", "attach-worker", "vol", 7, old),
+            new RunningVersion("h1", "attach-worker", "vol", 7, old.map(BuildIdentity::toString)),
             RunningVersion.of("h2", NODE, old),
             RunningVersion.of("h2", ServiceKind.ZOOKEEPER, old));
     assertThat(report.text().parts())
