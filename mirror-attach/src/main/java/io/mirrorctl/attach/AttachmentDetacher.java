@@ -186,7 +186,6 @@ public final class AttachmentDetacher {
   }
 
   private void removeLeftover(boolean force) throws IOException {
-    // A record of an earlier release can identify its device only while its process runs.
     AttachmentStateRecord leftover =
         AttachmentStateRecord.find(name)
             .filter(found -> !isSameAttachment(found))

@@ -1,13 +1,9 @@
 package io.mirrorctl.attach;
 
-import static java.nio.charset.StandardCharsets.ISO_8859_1;
-
-import io.mirrorctl.attach.worker.AttachWorkerMain;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.daemon.versions.HostServices;
 import io.mirrorctl.node.host.ExternalProgramRunner;
 import java.io.IOException;
-import java.nio.file.Files;
-import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -52,63 +48,52 @@ public final class AttachmentReloader {
     return supervisors;
   }
 
-  /**
-   * Reloads the attachments of one supervisor, as {@link #reloadAll} does.
-   *
-   * @return false if the supervisor has no worker, and was therefore left alone
-   */
-  public static boolean reload(Supervisor supervisor, Env env)
+  /** Reloads the attachments of one supervisor, as {@link #reloadAll} does. */
+  public static void reload(Supervisor supervisor, Env env)
       throws IOException, InterruptedException {
     if (supervisor.isService()) {
       new AttachmentServiceClient(env).reload();
-      return true;
+      return;
     }
     Optional<ProcessHandle> process =
         AttachmentStateRecord.find(supervisor.arrays().getFirst())
             .flatMap(AttachmentStateRecord::supervisorProcess);
-    return process.isPresent() && signal(process.get());
+    if (process.isPresent()) {
+      signal(process.get());
+    }
   }
 
   /**
    * Reloads every attachment that is being served. Nothing is unmounted. A supervisor with a single
    * array completes its reload in the background.
    *
-   * @return the arrays whose supervisor has no worker, as in earlier releases; such a supervisor
-   *     would treat the signal as a request to detach
-   * @throws IOException if the attach service keeps its previous worker
+   * @throws IOException if the attach service keeps its previous worker, or if a supervisor runs
+   *     release 0.5 or older, which may take the signal as a request to detach
    */
-  public static List<String> reloadAll(Env env) throws IOException, InterruptedException {
-    List<String> unable = new ArrayList<>();
+  public static void reloadAll(Env env) throws IOException, InterruptedException {
+    List<String> refused = new ArrayList<>();
     boolean usesService = false;
     for (AttachmentStateRecord attachment : AttachmentStateRecord.all()) {
       Optional<ProcessHandle> supervisor = attachment.supervisorProcess();
       if (supervisor.isEmpty()) {
         usesService |= attachment.isServed();
-      } else if (!signal(supervisor.get())) {
-        unable.add(attachment.name());
+      } else if (HostServices.runsUnsupportedRelease(supervisor.get().pid())) {
+        refused.add(attachment.name());
+      } else {
+        signal(supervisor.get());
       }
     }
     if (usesService) {
       new AttachmentServiceClient(env).reload();
     }
-    return unable;
+    if (!refused.isEmpty()) {
+      throw new IOException(
+          "release 0.5 or older has attached %s; detach these arrays, and attach them again"
+              .formatted(String.join(", ", refused)));
+    }
   }
 
-  private static boolean signal(ProcessHandle supervisor) throws IOException {
-    if (supervisor.children().noneMatch(AttachmentReloader::isWorker)) {
-      return false;
-    }
+  private static void signal(ProcessHandle supervisor) throws IOException {
     ExternalProgramRunner.run("sh", "-c", "kill -s HUP " + supervisor.pid());
-    return true;
-  }
-
-  private static boolean isWorker(ProcessHandle process) {
-    try {
-      // Java truncates a long command line.
-      return Files.readString(Path.of("/proc", Long.toString(process.pid()), "cmdline"), ISO_8859_1)
-          .contains("\0" + AttachWorkerMain.COMMAND + "\0");
-    } catch (IOException e) {
-      return false; // The process has exited.
-    }
   }
 }

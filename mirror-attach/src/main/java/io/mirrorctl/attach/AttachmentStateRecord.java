@@ -39,8 +39,7 @@ import java.util.stream.Stream;
  * @param shared whether other hosts may attach the array at the same time
  * @param device the block device, or empty if the device has already been removed but some writes
  *     are not yet durable
- * @param binding the {@linkplain BlockDeviceBackend#binding binding} of the device, or an empty
- *     string if an earlier release wrote the record
+ * @param binding the {@linkplain BlockDeviceBackend#binding binding} of the device
  * @param node the node that serves the array to this host; if there is no connection, the most
  *     recently used node
  * @param reason the reason for the reported state, or an empty string if there is no problem
@@ -180,6 +179,12 @@ public record AttachmentStateRecord(
     } catch (NoSuchFileException e) {
       return Optional.empty(); // The array has just been detached.
     }
+    if (!state.containsKey("binding")) {
+      state.setProperty("state", AttachmentStatus.State.FAILED.name());
+      state.setProperty(
+          "trouble",
+          "its state is unknown, because release 0.5 or older has attached it; unmount it, and end its supervisor with kill");
+    }
     return Optional.of(
         new AttachmentStateRecord(
                 name,
@@ -227,24 +232,10 @@ public record AttachmentStateRecord(
    * program.
    */
   AttachmentStateRecord withoutLostDevice() {
-    String current = device.map(via::binding).orElse("");
     Optional<Path> owned =
-        device.filter(path ->
-            binding.isEmpty()
-                ? via.ownsWithoutBinding(directory(name), path, isServed())
-                : binding.equals(current));
+        device.filter(path -> !binding.isEmpty() && binding.equals(via.binding(path)));
     return new AttachmentStateRecord(
-        name,
-        process,
-        service,
-        via,
-        shared,
-        owned,
-        owned.isPresent() ? current : binding,
-        node,
-        reason,
-        reported,
-        since);
+        name, process, service, via, shared, owned, binding, node, reason, reported, since);
   }
 
   /** Returns a copy of this record for an attachment that the attach service no longer holds. */
@@ -453,10 +444,8 @@ public record AttachmentStateRecord(
         List.of(
             "device",
             "disk",
-            "nbdfuse.log",
             DeviceUnmounter.THAW_DIRECTORY,
-            BlockDeviceBackend.LEGACY_SOCKET,
-            BlockDeviceBackend.CLIENT_PID_FILE,
+            "nbd-client.pid", // Supervisors of release 0.6 write this file.
             WritebackRequestSocket.NAME,
             WorkerProcess.SOCKET,
             FileSystemProbe.FILE,

@@ -39,33 +39,13 @@ public enum BlockDeviceBackend {
       List<NativeFileDescriptor> sockets = NativeFileDescriptor.socketPair();
       try (NativeFileDescriptor kernelEnd = sockets.getFirst()) {
         server.serve(sockets.getLast());
-        Path device = KernelNbdConfigurator.connect(kernelEnd, geometry);
-        try {
-          PrivateFiles.writeString(
-              directory.resolve(CLIENT_PID_FILE), Files.readString(sysfsPath(device, "pid")));
-        } catch (IOException e) {
-          ExternalProgramRunner.run("nbd-client", "-d", device.toString());
-          throw e;
-        }
-        return device;
+        return KernelNbdConfigurator.connect(kernelEnd, geometry);
       }
     }
 
     @Override
     void grow(Path directory, Path device, long bytes) throws IOException {
       KernelNbdConfigurator.resize(device, bytes);
-    }
-
-    @Override
-    boolean ownsWithoutBinding(Path directory, Path device, boolean served) {
-      Path recorded = directory.resolve(CLIENT_PID_FILE);
-      try {
-        String client = Files.readString(sysfsPath(device, "pid"));
-        // Older releases did not record the client.
-        return Files.notExists(recorded) ? served : Files.readString(recorded).equals(client);
-      } catch (IOException e) {
-        return false; // The device is not configured.
-      }
     }
 
     @Override
@@ -154,22 +134,6 @@ public enum BlockDeviceBackend {
     @Override
     void grow(Path directory, Path device, long bytes) throws IOException {
       ExternalProgramRunner.run("losetup", "--set-capacity", device.toString());
-    }
-
-    @Override
-    boolean ownsWithoutBinding(Path directory, Path device, boolean served) {
-      // The start of the path depends on symbolic links and on the reader's mount namespace.
-      String backing = backingFile(device);
-      if (served) {
-        return backing.equals(UNMOUNTED_BACKING_FILE)
-            || backing.endsWith("/" + directory.getFileName() + "/" + BACKING_FILE);
-      }
-      try {
-        Path file = mountedFile(directory);
-        return backing.equals(file.toString()) && MountPoint.exists(file);
-      } catch (IOException e) {
-        return false;
-      }
     }
 
     // Returns the path of the backing file as the kernel reports it, without accessing the file.
@@ -281,15 +245,6 @@ public enum BlockDeviceBackend {
     }
   };
 
-  /** The name of a socket file that earlier releases leave in an attachment's directory. */
-  static final String LEGACY_SOCKET = "nbd";
-
-  /**
-   * The name of the file that stores the NBD client's process ID. The kernel reports this ID for
-   * the attachment's NBD connection.
-   */
-  static final String CLIENT_PID_FILE = "nbd-client.pid";
-
   /** The index of the field that counts written sectors in a block device's {@code stat} file. */
   private static final int SECTORS_WRITTEN_FIELD = 6;
 
@@ -321,14 +276,6 @@ public enum BlockDeviceBackend {
       return "";
     }
   }
-
-  /**
-   * Returns whether a device that an earlier release recorded without its binding still belongs to
-   * the attachment that uses the given directory.
-   *
-   * @param served whether the attachment's process is running; it exits when it loses its device
-   */
-  abstract boolean ownsWithoutBinding(Path directory, Path device, boolean served);
 
   /** Returns how many sectors have been written to a device, or 0 if it no longer exists. */
   static long sectorsWritten(Path device) {

@@ -267,6 +267,49 @@ class SharedWorkerTest {
     }
   }
 
+  /** Such a supervisor has passed its device on standard input. */
+  @Test
+  void aSupervisorThatBeginsWithAConfigurationIsRefused() throws Exception {
+    assertRefused(installed, SupervisorWorkerChannel.Type.CONFIGURE);
+  }
+
+  @Test
+  void aSupervisorOfRelease05IsRefused() throws Exception {
+    // The script has the name and the arguments by which a supervisor is recognized.
+    Path parent = Files.createSymbolicLink(directory.resolve("java"), Path.of("/bin/sh"));
+    var command =
+        new ArrayList<>(
+            List.of(
+                parent.toString(),
+                "-c",
+                "shift; \"$@\"; exit $?",
+                "-Dmirrorctl.build=0.5.0",
+                "io.mirrorctl.cli.Main"));
+    command.addAll(installed);
+    assertRefused(command, SupervisorWorkerChannel.Type.SHARE);
+  }
+
+  private void assertRefused(List<String> command, SupervisorWorkerChannel.Type first)
+      throws Exception {
+    Path socket = directory.resolve("raw");
+    command.add(socket.toString());
+    try (UnixSocket listener = UnixSocket.listen(socket)) {
+      Process process = new ProcessBuilder(command).redirectErrorStream(true).start();
+      try (var control = new SupervisorWorkerChannel(listener.accept())) {
+        control.send(first, "");
+        control.send(SupervisorWorkerChannel.Type.PING, "");
+
+        SupervisorWorkerChannel.Message reply = control.receive();
+
+        assertThat(reply.type()).isEqualTo(SupervisorWorkerChannel.Type.UNABLE);
+        assertThat(reply.text()).contains("release 0.5 or older", "install release 0.6 again");
+        assertThat(process.waitFor()).isOne();
+      } finally {
+        WorkerProcess.kill(process.toHandle());
+      }
+    }
+  }
+
   /** The watchdog would otherwise kill the worker of all devices. */
   @Test
   void aWorkerAnswersPingsWhileADeviceWaitsForANode() throws Exception {

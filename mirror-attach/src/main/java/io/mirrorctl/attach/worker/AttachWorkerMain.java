@@ -2,10 +2,10 @@ package io.mirrorctl.attach.worker;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.daemon.versions.HostServices;
 import java.io.IOException;
 import java.net.StandardProtocolFamily;
 import java.nio.channels.SocketChannel;
-import java.nio.file.Files;
 import java.nio.file.Path;
 
 /**
@@ -44,7 +44,8 @@ public final class AttachWorkerMain {
     }
     try (var supervisor = new SupervisorWorkerChannel(UnixSocket.connect(socket))) {
       try {
-        Runtime.getRuntime().halt(serve(supervisor, Env.system()) ? 0 : 1);
+        serve(supervisor, Env.system());
+        Runtime.getRuntime().halt(0);
       } catch (IOException e) {
         supervisor.send(SupervisorWorkerChannel.Type.UNABLE, String.valueOf(e.getMessage()));
       }
@@ -54,8 +55,8 @@ public final class AttachWorkerMain {
     Runtime.getRuntime().halt(1);
   }
 
-  /** Serves devices until the supervisor stops this worker or exits. Returns false on an error. */
-  private static boolean serve(SupervisorWorkerChannel supervisor, Env env) throws IOException {
+  /** Serves devices until the supervisor stops this worker or exits. */
+  private static void serve(SupervisorWorkerChannel supervisor, Env env) throws IOException {
     try (SocketChannel trial = SocketChannel.open(StandardProtocolFamily.UNIX)) {
       // An unsuitable Java runtime must fail here, before this worker takes over a device.
       NativeFileDescriptor _ = NativeFileDescriptor.of(trial);
@@ -63,20 +64,16 @@ public final class AttachWorkerMain {
     // This lookup opens every jar, so that an upgrade cannot remove a jar that the worker needs
     // later.
     long _ = AttachWorkerMain.class.getClassLoader().resources("no such resource").count();
-    SupervisorWorkerChannel.Message first = supervisor.receive();
-    if (first.type() == SupervisorWorkerChannel.Type.SHARE) {
-      new DeviceSessions(supervisor, AttachWorkerMain::crash, env).run();
-      return true;
+    // A supervisor of release 0.5 sends the same messages as one of 0.6.
+    if (supervisor.receive().type() != SupervisorWorkerChannel.Type.SHARE
+        || ProcessHandle.current()
+            .parent()
+            .filter(parent -> HostServices.runsUnsupportedRelease(parent.pid()))
+            .isPresent()) {
+      throw new IOException(
+          "the supervisor of this attachment runs release 0.5 or older, which the installed release does not support; install release 0.6 again, detach the array, and then upgrade");
     }
-    // The supervisor is of an earlier release, and has passed its device on standard input.
-    WorkerConfig config = WorkerConfig.decode(first.text());
-    if (Files.notExists(config.log())) {
-      throw new IOException("the request log %s is missing".formatted(config.log()));
-    }
-    var descriptors =
-        DeviceDescriptors.of(
-            NativeFileDescriptor.STANDARD_INPUT, NativeFileDescriptor.open(config.log()));
-    return new DeviceSession(supervisor, descriptors, env).run(first);
+    new DeviceSessions(supervisor, AttachWorkerMain::crash, env).run();
   }
 
   private static void crash(Throwable error) {

@@ -45,11 +45,11 @@ final class DeviceSession {
   }
 
   /**
-   * Runs the session on the calling thread. Returns false if it has reported a failure.
+   * Runs the session on the calling thread.
    *
    * @param configuration the first message of the channel
    */
-  boolean run(SupervisorWorkerChannel.Message configuration) {
+  void run(SupervisorWorkerChannel.Message configuration) {
     String array = "an array";
     try {
       WorkerConfig config = WorkerConfig.decode(configuration.text());
@@ -64,14 +64,12 @@ final class DeviceSession {
         env.ioWhenPossible(this::receiveCommands);
         serve(config, logFile, Integer.parseInt(message.text()));
       }
-      return true;
     } catch (IOException e) {
       supervisor.send(SupervisorWorkerChannel.Type.UNABLE, String.valueOf(e.getMessage()));
     } catch (InterruptedException | RuntimeException e) {
       LOG.log(System.Logger.Level.ERROR, "the worker has failed to serve " + array, e);
       supervisor.send(SupervisorWorkerChannel.Type.UNABLE, e.toString());
     }
-    return false;
   }
 
   private static List<String> requiredFiles(NbdClientTls tls) throws IOException {

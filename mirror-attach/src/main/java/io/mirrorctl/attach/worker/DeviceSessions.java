@@ -96,7 +96,7 @@ final class DeviceSessions {
     var session = new DeviceSession(channel, descriptors, env);
     sessions.add(session);
     try {
-      boolean _ = session.run(channel.receive());
+      session.run(channel.receive());
     } finally {
       sessions.remove(session);
     }

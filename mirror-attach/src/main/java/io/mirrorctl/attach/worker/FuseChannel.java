@@ -14,8 +14,8 @@ import org.jspecify.annotations.Nullable;
  * A channel that serves the device as a FUSE file. Each system call transfers one whole message,
  * and the kernel ignores a second reply to a request.
  *
- * <p>Messages pass through {@link FusePipes}, so that killing the worker cannot fail a request. The
- * devices of earlier releases have no pipes, and their messages are copied directly.
+ * <p>Messages pass through {@link FusePipes}, so that killing the worker cannot fail a request. If
+ * no pipe could be created for a device, its messages are copied directly.
  *
  * <p>A process that holds the FUSE descriptor must not open the FUSE file or query the file's
  * attributes. If a process is killed while it accesses its own FUSE file, the kernel keeps the

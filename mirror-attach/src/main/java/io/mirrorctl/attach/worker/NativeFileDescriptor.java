@@ -17,8 +17,6 @@ import java.util.List;
  * only once.
  */
 public record NativeFileDescriptor(int descriptor) implements Closeable {
-  /** Standard input, on which the supervisors of earlier releases pass the kernel's descriptor. */
-  public static final NativeFileDescriptor STANDARD_INPUT = new NativeFileDescriptor(0);
 
   private static final int O_RDWR = 2;
   private static final int O_NONBLOCK = 0x800;

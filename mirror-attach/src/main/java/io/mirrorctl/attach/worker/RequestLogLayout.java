@@ -12,12 +12,6 @@ import java.io.IOException;
  * in use.
  */
 enum RequestLogLayout {
-  /**
-   * The layout "mctllog1", which supervisors of earlier releases create. Such a log is never
-   * resized, because a worker of an earlier release may take it over and relies on every page.
-   */
-  FIXED(0x31676f6c6c74636dL, 8192, 8192, 1024),
-
   /** The layout "mctllog2", whose header contains the current capacity. */
   ELASTIC(0x32676f6c6c74636dL, 512, 32768, 512),
   /**

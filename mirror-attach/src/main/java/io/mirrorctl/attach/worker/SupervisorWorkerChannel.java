@@ -16,7 +16,7 @@ import java.util.List;
  * so unknown messages are skipped.
  *
  * <p>The channel on which the worker connects controls the process, and each device has a channel
- * of its own. A supervisor of an earlier release has one device, and uses one channel for both.
+ * of its own.
  *
  * <p>Threading: one thread receives, and any thread may send.
  */
@@ -51,7 +51,7 @@ public final class SupervisorWorkerChannel implements Closeable {
     PING,
     /**
      * Answers a {@link #PING}. A worker also sends this message before {@link #READY}, to announce
-     * that it answers pings. Workers of earlier releases do not.
+     * that it answers pings.
      */
     ALIVE,
     /**

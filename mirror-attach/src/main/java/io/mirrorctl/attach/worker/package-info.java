@@ -16,7 +16,7 @@
  * </ul>
  *
  * <p>A new worker must accept the {@code RequestLog}, {@code WorkerConfig} and {@code
- * SupervisorWorkerChannel} of every earlier supervisor.
+ * SupervisorWorkerChannel} of every supervisor since release 0.6.
  */
 @NullMarked
 package io.mirrorctl.attach.worker;

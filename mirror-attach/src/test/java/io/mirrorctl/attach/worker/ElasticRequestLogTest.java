@@ -176,17 +176,4 @@ class ElasticRequestLogTest {
     assertThat(device.succeeds(write)).isTrue();
     assertThat(device.read(0, 16)).containsOnly(2);
   }
-
-  /** After a downgrade, a worker of an earlier release takes the log over. */
-  @Test
-  void theLogOfAnEarlierSupervisorKeepsItsSize() throws IOException {
-    SimulatedDevice device = attach(nodes, RequestLogLayout.FIXED);
-    device.writeEach(0, 9000, 1);
-    idle(device);
-    device.worker.kill();
-    nodes.die();
-
-    assertThat(device.read(0, 9000)).containsOnly(1);
-    assertThat(allocatedKib(device)).isGreaterThanOrEqualTo(39_227_392 / 1024);
-  }
 }

@@ -7,8 +7,6 @@ import io.mirrorctl.nbd.NbdProtocolConstants;
 import java.time.Duration;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.params.ParameterizedTest;
-import org.junit.jupiter.params.provider.CsvSource;
 
 /** Checks what applications see when nodes and disks fail. */
 class RequestForwarderTest {
@@ -26,9 +24,9 @@ class RequestForwarderTest {
     device.close();
   }
 
-  private void useLayout(RequestLogLayout layout) {
+  private void useSmallestLog() {
     device.close();
-    device = new SimulatedDevice(nodes, 1, layout, new RequestLogBudget(0));
+    device = new SimulatedDevice(nodes, 1, RequestLogLayout.ELASTIC, new RequestLogBudget(0));
   }
 
   private byte[] durable() {
@@ -353,26 +351,26 @@ class RequestForwarderTest {
     assertFlushLeaves(3, 2, 0, 1);
   }
 
-  @ParameterizedTest
-  @CsvSource({"FIXED, 32", "ELASTIC, 2"})
-  void writesAreDurableImmediatelyWhileTheLogIsFullOfRefusedOnes(RequestLogLayout layout, int mib) {
-    useLayout(layout);
-    resize(mib * MIB + 1);
+  @Test
+  void writesAreDurableImmediatelyWhileTheLogIsFullOfRefusedOnes() {
+    useSmallestLog();
+    resize(2 * MIB + 1);
     nodes.loseWrites(3); // This suspends background flushes.
-    device.write(0, mib * MIB, 1);
+    device.write(0, 2 * MIB, 1);
     device.run(LONG_TIME);
     nodes.refuseBelow(BLOCK);
     nodes.die();
-    device.write(mib * MIB, 1, 2);
+    device.write(2 * MIB, 1, 2);
 
     assertThat(durable()[0]).isZero();
-    assertThat(durable()[mib * MIB]).isEqualTo((byte) 2);
+    assertThat(durable()[2 * MIB]).isEqualTo((byte) 2);
   }
 
   @Test
   void theLogIsFlushedWhenItIsHalfFullOrHasNoGap() {
-    useLayout(RequestLogLayout.FIXED);
+    useSmallestLog();
     resize(32 * MIB);
+    var _ = device.read(0, 32 * MIB); // The log grows to the size of this request.
     device.write(0, 15 * MIB, 1);
     device.run(100);
     assertThat(nodes.flushes).isZero();

@@ -362,8 +362,7 @@ public final class AttachCommand extends DiskSubcommand {
             Optional.empty(),
             AttachmentStarter.owner(foreground),
             sharing());
-    var starter =
-        new AttachmentStarter(node(), text -> console.note("%s: %s", array, text), Env.system());
+    var starter = new AttachmentStarter(text -> console.note("%s: %s", array, text), Env.system());
     if (foreground) {
       starter.startInForeground(request, console);
     } else {

@@ -100,7 +100,6 @@ record AttachNodeList(List<NbdUri> nodes, NbdClientTls tls) {
     Optional<KnownServerAddresses> topology = topology(node, array);
     boolean tls = topology.filter(KnownServerAddresses::requiresTls).isPresent();
     List<NbdUri> nodes = new ArrayList<>();
-    // A node of an earlier release has no such socket, but opens it once it has been upgraded.
     Path socket = LocalNbdSocket.pathFor(node.socket().toAbsolutePath());
     for (String address : localAddresses) {
       NbdUri uri = uri(address, array).withTls(tls);
@@ -116,17 +115,15 @@ record AttachNodeList(List<NbdUri> nodes, NbdClientTls tls) {
   }
 
   /**
-   * Returns the cluster topology that the node reports. The result is empty if the node runs an
-   * earlier release. It is also empty if the array is not clustered and the node is currently not a
-   * member of its cluster.
+   * Returns the cluster topology that the node reports. The result is empty if the array is not
+   * clustered and the node is currently not a member of its cluster.
    */
   private static Optional<KnownServerAddresses> topology(NodeClient node, String array)
       throws IOException, InterruptedException {
     try {
       return Optional.of(node.call(new NodeRequest.Discover()));
     } catch (CommandException e) {
-      if (e.code() != ExitCode.USAGE
-          && node.call(new NodeRequest.Detail(array)).bitmap().kind().equals("clustered")) {
+      if (node.call(new NodeRequest.Detail(array)).bitmap().kind().equals("clustered")) {
         throw e;
       }
       return Optional.empty();

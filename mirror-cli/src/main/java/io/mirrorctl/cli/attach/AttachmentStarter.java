@@ -8,35 +8,25 @@ import io.mirrorctl.attach.AttachmentStateRecord;
 import io.mirrorctl.attach.BlockDeviceAttachment;
 import io.mirrorctl.cli.command.base.ServerLifecycle;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.node.answer.CommandException;
-import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.answer.TerminalTextEscaper;
-import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.process.SystemdNotifier;
 import java.io.IOException;
-import java.time.Duration;
-import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
  * Starts an attachment in this host's attach service or, if that is not possible, in a supervisor
  * of its own.
  *
- * @param localNode the node on this host, which need not be running
  * @param notes receives the reason for a wait
  */
-record AttachmentStarter(NodeClient localNode, Consumer<String> notes, Env env) {
+record AttachmentStarter(Consumer<String> notes, Env env) {
   /**
    * The variable with which {@code mirrorctl-attach@.service} makes {@code attach --foreground}
    * hand the array over to the attach service. The unit then has the same command line for every
    * release.
    */
   private static final String HAND_OVER_VARIABLE = "MIRRORCTL_ATTACH_SERVICE";
-
-  private static final Duration PROBE_TIMEOUT = Duration.ofSeconds(3);
 
   /** Returns the owner of an attachment that this process requests. */
   static AttachmentOwner owner(boolean foreground) {
@@ -48,7 +38,7 @@ record AttachmentStarter(NodeClient localNode, Consumer<String> notes, Env env) 
   /** Attaches an array in another process, and returns when the device is ready. */
   void startInBackground(BlockDeviceAttachment.Request request)
       throws IOException, InterruptedException {
-    if (canUseService()) {
+    if (AttachmentServiceClient.isAvailable()) {
       new AttachmentServiceClient(env).attach(request, notes);
     } else {
       AttachmentProcessLauncher.start(request, notes);
@@ -58,7 +48,7 @@ record AttachmentStarter(NodeClient localNode, Consumer<String> notes, Env env) 
   /** Attaches an array and prints the ready line. Returns only if the attach service holds it. */
   void startInForeground(BlockDeviceAttachment.Request request, Console console)
       throws IOException, InterruptedException {
-    if (request.owner() == AttachmentOwner.UNIT && canUseService()) {
+    if (request.owner() == AttachmentOwner.UNIT && AttachmentServiceClient.isAvailable()) {
       new AttachmentServiceClient(env).attach(request, notes);
       String line = readyLine(request, AttachmentStateRecord.find(request.array()).orElseThrow());
       console.out().println(TerminalTextEscaper.escape(line));
@@ -89,36 +79,6 @@ record AttachmentStarter(NodeClient localNode, Consumer<String> notes, Env env) 
     // A closed attachment has failed, and the process then exits with the status of that failure.
     if (!attachment.isClosed()) {
       ServerLifecycle.closeAndExit(attachment, console);
-    }
-  }
-
-  private boolean canUseService() throws IOException, InterruptedException {
-    if (!AttachmentServiceClient.isAvailable()) {
-      return false;
-    }
-    var probe = Await.start(env.io(), this::isLocalNodeOfEarlierRelease);
-    if (Await.completesWithin(probe, PROBE_TIMEOUT) && probe.join()) {
-      notes.accept(
-          "the array gets a supervisor process of its own, because the node on this host runs an"
-              + " earlier release; restart the node to let later attachments share one");
-      return false;
-    }
-    return true;
-  }
-
-  /**
-   * Returns whether the node on this host predates the attach service. Such a node would report the
-   * service's attachments as dead, and advise a forced detach.
-   */
-  private boolean isLocalNodeOfEarlierRelease() {
-    try {
-      var _ = localNode.call(new NodeRequest.Alerts("0".repeat(32), Optional.empty()));
-      return false;
-    } catch (IOException e) {
-      return e instanceof CommandException refusal && refusal.code() == ExitCode.USAGE;
-    } catch (InterruptedException e) {
-      Thread.currentThread().interrupt();
-      return false;
     }
   }
 }

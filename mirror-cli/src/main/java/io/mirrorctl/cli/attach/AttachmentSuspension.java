@@ -44,7 +44,7 @@ public final class AttachmentSuspension implements Closeable {
     this.node = node;
     this.notes = notes;
     this.env = env;
-    devices = new DeviceSuspension(host, array, node, notes, env);
+    devices = new DeviceSuspension(host, array, notes, env);
   }
 
   /** Takes over what an earlier command has left suspended, and returns whether there is any. */

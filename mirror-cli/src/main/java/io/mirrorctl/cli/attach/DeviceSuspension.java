@@ -6,7 +6,6 @@ import io.mirrorctl.attach.SuspendedAttachment.Device;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.host.SystemdUnitEscaper;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.host.SystemdUnit;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -26,8 +25,7 @@ import java.util.stream.Stream;
  * Stops and restores an attachment without failover, its mounts, and the services that require
  * them. Both directions skip what has been done, so that they can follow any interruption.
  */
-record DeviceSuspension(
-    HostSystem host, String array, NodeClient node, Consumer<String> notes, Env env) {
+record DeviceSuspension(HostSystem host, String array, Consumer<String> notes, Env env) {
   /** The limit for starting the attachment's unit, which would wait for a node indefinitely. */
   private static final Duration ATTACH_TIMEOUT = Duration.ofMinutes(2);
 
@@ -97,7 +95,7 @@ record DeviceSuspension(
         // A command that was killed may have left the unit active without its device.
         host.systemd().runWithin(ATTACH_TIMEOUT, "restart", device.unit().get());
       } else {
-        new AttachmentStarter(node, notes, env).startInBackground(device.request(array));
+        new AttachmentStarter(notes, env).startInBackground(device.request(array));
       }
     }
     AttachmentStateRecord attached =

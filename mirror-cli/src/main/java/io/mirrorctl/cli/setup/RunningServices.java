@@ -44,11 +44,8 @@ interface RunningServices {
   /** Asks a server about its use of TLS. */
   PlainClientQuery.Report query(NbdUri server, NbdClientTls tls) throws IOException;
 
-  /**
-   * Replaces the worker of each attachment on this host with the installed version, and returns the
-   * arrays for which that is impossible.
-   */
-  List<String> reloadAttachments() throws IOException, InterruptedException;
+  /** Replaces the worker of each attachment on this host with the installed version. */
+  void reloadAttachments() throws IOException, InterruptedException;
 
   /** Describes the outside clients whose files lack a key that this host accepts, with advice. */
   List<String> outdatedClients() throws IOException, InterruptedException;
@@ -105,8 +102,8 @@ interface RunningServices {
     }
 
     @Override
-    public List<String> reloadAttachments() throws IOException, InterruptedException {
-      return AttachmentReloader.reloadAll(env);
+    public void reloadAttachments() throws IOException, InterruptedException {
+      AttachmentReloader.reloadAll(env);
     }
 
     @Override

@@ -141,11 +141,7 @@ final class TlsRollout {
    */
   private void reloadAttachments() throws InterruptedException {
     try {
-      for (String array : services.reloadAttachments()) {
-        notes.accept(
-            "the attachment of %s is too old for a reload; detach it and attach it again"
-                .formatted(array));
-      }
+      services.reloadAttachments();
     } catch (IOException e) {
       notes.accept("the attachments of this host cannot be reloaded: " + e.getMessage());
     }

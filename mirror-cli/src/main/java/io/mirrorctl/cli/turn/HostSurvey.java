@@ -19,14 +19,12 @@ import java.util.stream.Stream;
  *     cluster
  * @param nodes the nodes of this host that have responded
  * @param silent the sockets of this host's nodes that run, but have not responded
- * @param tooOld the sockets of the nodes that have no {@code ok-to-stop}
  * @param peers the reports of all other running nodes
  */
 record HostSurvey(
     Map<String, ServerStatus> servers,
     List<NodeSurvey> nodes,
     List<Path> silent,
-    List<Path> tooOld,
     List<PublishedHealth> peers) {
   /** The problems with which an array may depend on any one of its disks. */
   private static final List<ProblemCode> LACK_OF_REDUNDANCY =

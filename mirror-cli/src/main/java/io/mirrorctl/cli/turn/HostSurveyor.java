@@ -33,7 +33,6 @@ record HostSurveyor(Optional<ClusterConnection> cluster, List<NodeClient> nodes,
   HostSurvey take(boolean withObjections) throws IOException, InterruptedException {
     List<NodeSurvey> responding = new ArrayList<>();
     List<Path> silent = new ArrayList<>();
-    List<Path> tooOld = new ArrayList<>();
     for (NodeClient node : nodes) {
       var query = new FutureTask<>(() -> NodeSurvey.take(node, withObjections));
       env.io().execute(query);
@@ -43,7 +42,6 @@ record HostSurveyor(Optional<ClusterConnection> cluster, List<NodeClient> nodes,
         silent.add(node.socket());
       } catch (ExecutionException e) {
         switch (e.getCause()) {
-          case NodeSurvey.TooOldException _ -> tooOld.add(node.socket());
           case CommandException stopped when stopped.code() == ExitCode.NO_NODE -> {}
           case IOException _ -> silent.add(node.socket());
           case null, default -> throw new IllegalStateException(e);
@@ -53,7 +51,7 @@ record HostSurveyor(Optional<ClusterConnection> cluster, List<NodeClient> nodes,
       }
     }
     if (cluster.isEmpty()) {
-      return new HostSurvey(Map.of(), responding, silent, tooOld, List.of());
+      return new HostSurvey(Map.of(), responding, silent, List.of());
     }
     Map<String, ServerStatus> servers = EnsembleProbe.statuses(cluster.get().options());
     List<PublishedHealth> peers =
@@ -62,6 +60,6 @@ record HostSurveyor(Optional<ClusterConnection> cluster, List<NodeClient> nodes,
                 responding.stream()
                     .noneMatch(node -> node.incarnations().contains(report.incarnation())))
             .toList();
-    return new HostSurvey(servers, responding, silent, tooOld, peers);
+    return new HostSurvey(servers, responding, silent, peers);
   }
 }

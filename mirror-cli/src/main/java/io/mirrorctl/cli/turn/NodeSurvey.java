@@ -1,8 +1,6 @@
 package io.mirrorctl.cli.turn;
 
 import com.google.common.collect.Sets;
-import io.mirrorctl.node.answer.CommandException;
-import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.answer.ReportedState.OfArray;
 import io.mirrorctl.node.answer.ReportedState.OfMember;
 import io.mirrorctl.node.cluster.ClusterMembers;
@@ -19,14 +17,13 @@ import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
-import java.util.Optional;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.TreeSet;
 import java.util.stream.Stream;
 
 /**
- * The state of one node of this host. It is gathered with requests that release 0.4 understands.
+ * The state of one node of this host. It is gathered with requests that release 0.6 understands.
  *
  * @param ready whether the node has finished its start, and is a member of its cluster
  * @param incarnations the numbers under which the node publishes its health
@@ -34,7 +31,6 @@ import java.util.stream.Stream;
  * @param arrays the arrays that the node serves, by name
  * @param configured the arrays that only this node's configuration makes it start
  * @param remembered the arrays that the node starts because they are recorded
- * @param recordsCurrentDisks whether the node leaves the proof that a degraded start needs
  * @param objections the node's answer to {@code ok-to-stop}
  */
 record NodeSurvey(
@@ -45,7 +41,6 @@ record NodeSurvey(
     Map<String, Array> arrays,
     Set<String> configured,
     Set<String> remembered,
-    boolean recordsCurrentDisks,
     List<HostShutdownReadiness.Reason> objections) {
 
   /**
@@ -54,10 +49,8 @@ record NodeSurvey(
    * @param copies the number of copies that the array should have
    * @param members the paths of its members, including faulty ones but no spares
    * @param inSync the paths of the members that are in sync
-   * @param rebuilding whether a member is being rebuilt
    */
-  record Array(
-      boolean shared, int copies, List<String> members, List<String> inSync, boolean rebuilding) {
+  record Array(boolean shared, int copies, List<String> members, List<String> inSync) {
     boolean hasAllCopies() {
       return inSync.size() >= copies;
     }
@@ -68,15 +61,6 @@ record NodeSurvey(
     return Sets.union(configured, remembered);
   }
 
-  /** Thrown for a node of release 0.3 or earlier, which lacks the necessary requests. */
-  static final class TooOldException extends IOException {
-    private static final long serialVersionUID = 1L;
-
-    TooOldException() {
-      super("the node cannot check whether its host may be stopped");
-    }
-  }
-
   /**
    * Queries a node.
    *
@@ -84,7 +68,7 @@ record NodeSurvey(
    */
   static NodeSurvey take(NodeClient node, boolean withObjections)
       throws IOException, InterruptedException {
-    Health health = ifSupported(node, new NodeRequest.Problems()).orElseThrow(TooOldException::new);
+    Health health = node.call(new NodeRequest.Problems());
     boolean ready =
         health.local().problems().stream()
             .noneMatch(problem ->
@@ -121,13 +105,7 @@ record NodeSurvey(
         arrays,
         autostart.configured(),
         autostart.remembered(),
-        !isBeforeTurns(node),
         withObjections ? node.call(new NodeRequest.OkToStop()).reasons() : List.of());
-  }
-
-  /** Returns whether a node runs release 0.4 or earlier. Pools arrived with release 0.5. */
-  static boolean isBeforeTurns(NodeClient node) throws IOException, InterruptedException {
-    return ifSupported(node, new NodeRequest.Pools()).isEmpty();
   }
 
   private static boolean isServed(ArraySummary summary) {
@@ -139,7 +117,6 @@ record NodeSurvey(
   private static Array array(ArrayDetail detail, boolean shared) {
     List<String> members = new ArrayList<>();
     List<String> inSync = new ArrayList<>();
-    boolean rebuilding = false;
     for (ArrayDetail.Member member : detail.members()) {
       if (!OfMember.SPARE.matches(member.state())) {
         members.add(member.path());
@@ -147,20 +124,7 @@ record NodeSurvey(
       if (OfMember.IN_SYNC.matches(member.state())) {
         inSync.add(member.path());
       }
-      rebuilding |= OfMember.RECOVERING.matches(member.state());
     }
-    return new Array(shared, detail.raidDisks(), members, inSync, rebuilding);
-  }
-
-  private static <A> Optional<A> ifSupported(NodeClient node, NodeRequest<A> request)
-      throws IOException, InterruptedException {
-    try {
-      return Optional.of(node.call(request));
-    } catch (CommandException e) {
-      if (e.code() != ExitCode.USAGE) {
-        throw e;
-      }
-      return Optional.empty();
-    }
+    return new Array(shared, detail.raidDisks(), members, inSync);
   }
 }

@@ -65,7 +65,6 @@ final class RestartVerdict {
     if (survey.servers().isEmpty()
         && survey.nodes().isEmpty()
         && survey.silent().isEmpty()
-        && survey.tooOld().isEmpty()
         && (services.contains(Service.ZOOKEEPER) || services.contains(Service.DISK_SERVER))) {
       add(
           Effect.REFUSE,
@@ -73,13 +72,6 @@ final class RestartVerdict {
           "this host cannot check who uses its servers, because no node answers here and no cluster"
               + " is configured in /etc/mirrorctl; copy the keys cluster and zookeeper* of a node to"
               + " /etc/mirrorctl/shutdown.yaml, or start this host's node");
-    }
-    if (!survey.tooOld().isEmpty()) {
-      add(
-          Effect.REFUSE,
-          "too-old",
-          "the node runs release 0.3 or earlier, which cannot check its arrays; verify with"
-              + " mirrorctl status --test that none is degraded, and upgrade one host at a time");
     }
     if (services.contains(Service.ZOOKEEPER) && !survey.servers().isEmpty()) {
       rules.checkZooKeeper(survey.servers()).ifPresent(this::onMajority);
@@ -186,23 +178,11 @@ final class RestartVerdict {
 
   /** Checks that an array will run again after its node has restarted. */
   private void checkReturn(NodeSurvey node, String name, NodeSurvey.Array array) {
-    boolean onlyHere = !array.shared() || isSingleHost();
     if (!node.autostarted().contains(name)) {
       add(
           Effect.REFUSE,
           "not-remembered",
           "%1$s would not start again with the node; run mirrorctl assemble %1$s --remember, or stop the array"
-              .formatted(name));
-    } else if (onlyHere
-        && !node.recordsCurrentDisks()
-        && !array.hasAllCopies()
-        && !array.rebuilding()
-        && array.inSync().size() > 1) {
-      add(
-          // A member that is still listed may be re-added automatically.
-          array.members().size() < array.copies() ? Effect.REFUSE : Effect.WAIT_UNLESS_ALLOWED,
-          "degraded",
-          "%1$s lacks a copy, so it may need mirrorctl assemble %1$s --run after the restart; restore the copy first"
               .formatted(name));
     } else if (!array.shared()) {
       add(Effect.PAUSE, "unshared", "only this host's node serves " + name);

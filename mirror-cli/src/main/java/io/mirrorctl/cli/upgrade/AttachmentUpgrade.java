@@ -20,7 +20,7 @@ import java.util.Optional;
 record AttachmentUpgrade(HostProcesses processes, Optional<Duration> timeout) {
   private static final Duration RELOAD_TIMEOUT = Duration.ofMinutes(2);
 
-  /** Returns the supervisors that have an outdated worker. Release 0.3 and earlier have none. */
+  /** Returns the supervisors that have an outdated worker. */
   List<Supervisor> reloadable() throws IOException {
     List<HostService> running = processes.scan();
     return processes.supervisors().stream()
@@ -28,7 +28,7 @@ record AttachmentUpgrade(HostProcesses processes, Optional<Duration> timeout) {
         .toList();
   }
 
-  /** Returns all supervisors that can be reloaded. */
+  /** Returns the supervisors whose worker is running. */
   List<Supervisor> withWorker() throws IOException {
     List<HostService> running = processes.scan();
     return processes.supervisors().stream()
@@ -64,9 +64,7 @@ record AttachmentUpgrade(HostProcesses processes, Optional<Duration> timeout) {
   void reload(Supervisor supervisor) throws IOException, InterruptedException {
     List<Long> old = outdatedWorkers(supervisor, processes.scan());
     try {
-      if (!processes.reload(supervisor)) {
-        return; // The worker has just exited, and its successor runs the installed version.
-      }
+      processes.reload(supervisor);
     } catch (CommandException e) {
       throw failure(supervisor, String.valueOf(e.getMessage()));
     }

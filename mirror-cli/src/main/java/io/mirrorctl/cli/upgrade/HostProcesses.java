@@ -24,6 +24,9 @@ interface HostProcesses {
   /** Returns the processes, each with whether it runs the installed program and libraries. */
   List<HostService> scan() throws IOException;
 
+  /** Returns the processes of the system's installation too, which this program need not be. */
+  List<HostService> scanSystem() throws IOException;
+
   /** Returns the supervisors of the attached arrays. */
   List<Supervisor> supervisors() throws IOException;
 
@@ -34,7 +37,7 @@ interface HostProcesses {
   Optional<String> whyNbdMustBeRequested();
 
   /** Begins a reload; see {@link AttachmentReloader#reload}. */
-  boolean reload(Supervisor supervisor) throws IOException, InterruptedException;
+  void reload(Supervisor supervisor) throws IOException, InterruptedException;
 
   /** Sends a request to a node, and waits a limited time for the response. */
   <A> A ask(NodeClient node, NodeRequest<A> request) throws IOException, InterruptedException;
@@ -70,6 +73,11 @@ interface HostProcesses {
     }
 
     @Override
+    public List<HostService> scanSystem() throws IOException {
+      return HostServices.ofSystem().scan();
+    }
+
+    @Override
     public boolean attachmentsSurviveRestart() throws IOException {
       return SystemdDescriptorStore.holdsAllDevices();
     }
@@ -95,8 +103,8 @@ interface HostProcesses {
     }
 
     @Override
-    public boolean reload(Supervisor supervisor) throws IOException, InterruptedException {
-      return AttachmentReloader.reload(supervisor, env);
+    public void reload(Supervisor supervisor) throws IOException, InterruptedException {
+      AttachmentReloader.reload(supervisor, env);
     }
 
     @Override

@@ -370,7 +370,7 @@ final class HostUpgrade {
     }
   }
 
-  /** Every server wants this unit, which 0.4 lacks, but the restarts ignore such dependencies. */
+  /** Every server wants this unit, but the restarts ignore such dependencies. */
   private void startShutdownService() throws IOException {
     if (startedShutdownService) {
       return;

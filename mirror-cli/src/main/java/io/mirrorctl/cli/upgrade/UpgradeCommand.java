@@ -43,7 +43,8 @@ import picocli.CommandLine.Option;
       "A cluster that was set up without TLS needs the command twice on each host. The first run"
           + " makes the host offer TLS. Once all hosts do, the second run makes it require TLS.",
       "If the command is interrupted, run it again. It exits with status 2 if the installed"
-          + " version rejects a setting, and with status 4 if the cluster cannot do without this"
+          + " version rejects a setting or a process of release 0.5 or older runs, and with"
+          + " status 4 if the cluster cannot do without this"
           + " host, if the restart would make reads of damaged sectors fail, if a pool's directory"
           + " is unsafe, or if TLS cannot be required yet."
     },
@@ -97,7 +98,8 @@ public final class UpgradeCommand extends Subcommand {
       names = "--check",
       description =
           "Only check that this program, which need not be installed, would refuse no server,"
-              + " initiator, array or attachment that release 0.6 accepts.")
+              + " initiator, array or attachment that release 0.6 accepts, and that no process of"
+              + " release 0.5 or older runs.")
   private boolean check;
 
   @Mixin private DryRunOption dryRun;
@@ -140,6 +142,9 @@ public final class UpgradeCommand extends Subcommand {
     if (!Files.isWritable(host.path("/run"))) {
       throw new CommandException(
           ExitCode.FAILED, "only root can upgrade the services; run this as root");
+    }
+    if (release.isEmpty()) {
+      new ReleaseCheck(processes).check();
     }
     Consumer<String> notes = note -> console.note("%s", note);
     List<NodeUnit> nodeUnits = NodeUnit.find(host, root());

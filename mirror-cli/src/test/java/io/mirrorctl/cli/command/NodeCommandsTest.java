@@ -27,6 +27,7 @@ import java.nio.channels.SocketChannel;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import org.awaitility.Awaitility;
@@ -527,38 +528,6 @@ class NodeCommandsTest {
   }
 
   @Test
-  void statusOfANodeOfTheFirstReleaseOmitsWhatItDoesNotReport() throws Exception {
-    Path socket = directory.resolve("older.sock");
-    try (var older = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
-      older.bind(UnixDomainSocketAddress.of(socket));
-      Thread.ofPlatform().daemon().start(() -> answerAsFirstRelease(older));
-
-      Cli.Run run = Cli.run("status", "--json", "--socket", socket);
-
-      assertThat(run.code()).as(run.err()).isZero();
-      assertThat(run.json().get("arrays")).isEmpty();
-      assertThat(run.json().get("diskIo").isNull()).isTrue();
-    }
-  }
-
-  private static void answerAsFirstRelease(ServerSocketChannel node) {
-    while (node.isOpen()) {
-      try (SocketChannel client = node.accept()) {
-        ByteBuffer request = ByteBuffer.allocate(1000);
-        client.read(request);
-        boolean known = UTF_8.decode(request.flip()).toString().equals("{\"do\":\"status\"}\n");
-        client.write(
-            UTF_8.encode(
-                known
-                    ? "{\"reply\":\"done\",\"value\":[]}\n"
-                    : "{\"reply\":\"failed\",\"message\":\"unknown\",\"exit\":2}\n"));
-      } catch (IOException e) {
-        return; // The test has finished.
-      }
-    }
-  }
-
-  @Test
   void withoutANodeTheExitCodeIsThree() {
     Cli.Run run = Cli.run("status", "--socket", directory.resolve("nobody.sock"));
 
@@ -597,5 +566,42 @@ class NodeCommandsTest {
     assertThat(rig.run("assemble", "m").code()).isEqualTo(2);
     assertThat(rig.run("wait", "m", "--for", "godot").code()).isEqualTo(2);
     assertThat(rig.run("wait", "m", "--timeout", "soon").code()).isEqualTo(2);
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"status", "monitor", "ok-to-stop", "repair m", "check m", "why"})
+  void aNodeOfRelease05IsRefusedWithTheRemedy(String command) throws Exception {
+    Path socket = directory.resolve("older.sock");
+    try (var older = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
+      older.bind(UnixDomainSocketAddress.of(socket));
+      Thread.ofPlatform().daemon().start(() -> answerOnlyStatus(older));
+      List<Object> arguments = new ArrayList<>(List.of((Object[]) command.split(" ", -1)));
+      arguments.addAll(List.of("--socket", socket));
+
+      Cli.Run run = Cli.run(arguments.toArray());
+
+      assertThat(run.code()).as(run.err()).isOne();
+      assertThat(run.err()).contains("runs release 0.5 or older", "upgrade to 0.6 first");
+    }
+  }
+
+  private static void answerOnlyStatus(ServerSocketChannel node) {
+    while (node.isOpen()) {
+      try (SocketChannel client = node.accept()) {
+        ByteBuffer request = ByteBuffer.allocate(1000);
+        client.read(request);
+        boolean known = UTF_8.decode(request.flip()).toString().startsWith("{\"do\":\"status\"");
+        client.write(
+            UTF_8.encode(
+                known
+                    ? "{\"reply\":\"done\",\"value\":[]}\n"
+                    : """
+                    {"reply":"failed","exit":2,\
+                    "message":"this is no request that a node of this release knows"}
+                    """));
+      } catch (IOException e) {
+        return; // The test has finished.
+      }
+    }
   }
 }

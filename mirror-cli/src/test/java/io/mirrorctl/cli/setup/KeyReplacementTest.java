@@ -170,9 +170,7 @@ class KeyReplacementTest {
     }
 
     @Override
-    public List<String> reloadAttachments() {
-      return List.of();
-    }
+    public void reloadAttachments() {}
 
     @Override
     public long millis() {

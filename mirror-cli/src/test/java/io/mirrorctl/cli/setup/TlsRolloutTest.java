@@ -181,9 +181,8 @@ class TlsRolloutTest {
     }
 
     @Override
-    public List<String> reloadAttachments() {
+    public void reloadAttachments() {
       reloads++;
-      return List.of();
     }
 
     @Override

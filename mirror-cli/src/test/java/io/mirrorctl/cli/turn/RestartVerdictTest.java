@@ -48,10 +48,9 @@ class RestartVerdictTest {
                 true,
                 Set.of(1L),
                 knownNodes,
-                Map.of("m", new NodeSurvey.Array(true, copies, members, inSync, false)),
+                Map.of("m", new NodeSurvey.Array(true, copies, members, inSync)),
                 remembered ? Set.of() : Set.of("m"),
                 remembered ? Set.of("m") : Set.of(),
-                false,
                 Stream.of(objections)
                     .map(kind -> new Reason(kind, Optional.of("m"), kind))
                     .toList()));
@@ -76,7 +75,7 @@ class RestartVerdictTest {
         knownNodes.contains("h2")
             ? List.of(new PublishedHealth(2, List.of("m"), List.copyOf(peerProblems)))
             : List.of();
-    return new HostSurvey(Map.copyOf(servers), nodes, List.of(), List.of(), peers);
+    return new HostSurvey(Map.copyOf(servers), nodes, List.of(), peers);
   }
 
   private List<String> verdict(Service... services) {
@@ -128,16 +127,6 @@ class RestartVerdictTest {
     assertThat(verdict(NODE)).as("with two witnesses").containsExactly("REFUSE last-node");
     servers.remove("h1:2281");
     assertThat(verdict(NODE)).as("with an external ensemble").containsExactly("PAUSE last-node");
-  }
-
-  @Test
-  void anOldNodeIsNotRestartedIfItsDegradedArrayWouldNotStart() {
-    knownNodes = Set.of("h1");
-    servers.remove("h1:2281");
-    run(3, List.of("/a", "/b"), List.of("/a", "/b"));
-    assertThat(verdict(NODE)).containsExactly("REFUSE degraded");
-    run(3, List.of("/a", "/b", "/c"), List.of("/a", "/b"));
-    assertThat(verdict(NODE)).containsExactly("WAIT_UNLESS_ALLOWED degraded");
   }
 
   @Test

@@ -2,6 +2,7 @@ package io.mirrorctl.cli.upgrade;
 
 import io.mirrorctl.attach.AttachmentReloader.Supervisor;
 import io.mirrorctl.cli.host.HostSystem;
+import io.mirrorctl.core.env.BuildIdentity;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArraySummary;
@@ -15,9 +16,11 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.TreeMap;
 import java.util.function.Supplier;
 
@@ -62,6 +65,9 @@ final class SimulatedServices implements HostProcesses {
   /** Whether the command dies at its next pause. */
   boolean kill;
 
+  /** The processes that run release 0.5, if they are added later. All units have the ID 7. */
+  final Set<Long> unsupported = new HashSet<>();
+
   boolean storesDescriptors = true;
   boolean nodeResponds = true;
   boolean verifiesReads;
@@ -88,8 +94,7 @@ final class SimulatedServices implements HostProcesses {
   }
 
   void addProcess(ServiceKind kind, long pid, long parent, boolean installed) {
-    others.add(
-        new HostService(kind, pid, parent, Optional.empty(), "", Optional.empty(), installed));
+    others.add(new HostService(kind, pid, parent, Optional.empty(), "", build(pid), installed));
   }
 
   void attach(String array, long pid, ServiceKind supervisor, boolean hasWorker) {
@@ -172,12 +177,19 @@ final class SimulatedServices implements HostProcesses {
     List<HostService> all = new ArrayList<>(others);
     units.forEach((name, unit) -> {
       if (List.of("active", "deactivating", "start").contains(unit.state)) {
-        all.add(
-            new HostService(
-                unit.kind, 7, 1, Optional.of(name), "", Optional.empty(), unit.installed));
+        all.add(new HostService(unit.kind, 7, 1, Optional.of(name), "", build(7), unit.installed));
       }
     });
     return all;
+  }
+
+  private Optional<BuildIdentity> build(long pid) {
+    return Optional.of(new BuildIdentity(unsupported.contains(pid) ? "0.5.0" : "0.6.0"));
+  }
+
+  @Override
+  public List<HostService> scanSystem() {
+    return scan();
   }
 
   @Override
@@ -196,14 +208,13 @@ final class SimulatedServices implements HostProcesses {
   }
 
   @Override
-  public boolean reload(Supervisor supervisor) {
+  public void reload(Supervisor supervisor) {
     events.add("reload " + supervisor.arrays().getFirst());
     supervisors.set(
         supervisors.indexOf(supervisor),
         new Supervisor(
             supervisor.pid(), supervisor.isService(), supervisor.arrays(), reloadFailure));
     others.removeIf(one -> reloadFailure.isEmpty() && one.parentPid() == supervisor.pid());
-    return true;
   }
 
   @Override

@@ -380,14 +380,36 @@ class UpgradeCommandTest {
     assertThat(nodes).isEmpty();
   }
 
+  @ParameterizedTest
+  @ValueSource(strings = {"", "--dry-run", "--check"})
+  void servicesOfRelease05AreRefused(String options) {
+    services.unsupported.add(7L);
+
+    assertThat(upgrade(2, options)).isEmpty();
+    assertThat(err).contains("node (process 7)", "disk server a", "Upgrade to 0.6 first");
+    assertThat(upgrade(0, "--release h2")).containsExactly("release h2");
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"", "--check"})
+  void theArraysOfSupervisorsOfRelease05AreNamed(String options) {
+    services.unsupported.addAll(List.of(100L, 101L, 200L));
+    services.attach("alone", 100, ServiceKind.ATTACH_SUPERVISOR, true);
+    services.attach("held", 200, ServiceKind.ATTACH_SERVICE, true);
+    services.attach("recent", 300, ServiceKind.ATTACH_SUPERVISOR, true);
+
+    assertThat(upgrade(2, options)).isEmpty();
+    assertThat(err).contains(": alone, held. Detach them").doesNotContain("These services");
+  }
+
   @Test
   void anAttachmentWithoutAWorkerIsOnlyNamed() {
     services.units.clear();
-    services.attach("ancient", 100, ServiceKind.ATTACH_SUPERVISOR, false);
+    services.attach("idle", 100, ServiceKind.ATTACH_SUPERVISOR, false);
     services.attach("old", 200, ServiceKind.ATTACH_SUPERVISOR, true);
 
     assertThat(upgrade(0, "")).containsExactly("reload old", "finish");
-    assertThat(results("reattach")).containsExactly("ancient", "old");
+    assertThat(results("reattach")).containsExactly("idle", "old");
   }
 
   @Test

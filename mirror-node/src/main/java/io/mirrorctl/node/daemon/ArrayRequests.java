@@ -89,16 +89,13 @@ interface ArrayRequests {
   /**
    * Lists all arrays.
    *
-   * @param setNames whether to include the name that is stored in each array's superblocks. Clients
-   *     of the first release reject these names, and nodes of the first release reject this key
+   * @param setNames whether a node of release 0.6 includes the name that is stored in each array's
+   *     superblocks; later releases always do
    */
   @JsonTypeName("status")
   record Status(@JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean setNames)
       implements Query<List<ArraySummary>> {
-    /**
-     * Creates a request that is compatible with all releases. The response omits the array names
-     * stored in the superblocks.
-     */
+    /** Creates a request for a caller that does not need the names in the superblocks. */
     public Status() {
       this(false);
     }

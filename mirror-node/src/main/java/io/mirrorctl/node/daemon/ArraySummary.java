@@ -69,22 +69,6 @@ public record ArraySummary(
     return raidDisks > 0 && inSync == raidDisks && !UNAVAILABLE_STATES.contains(state);
   }
 
-  /** Returns a copy for clients of the first release, without the fields that were added later. */
-  public ArraySummary withoutSetName() {
-    return new ArraySummary(
-        name,
-        Optional.empty(),
-        state,
-        readOnly,
-        sizeBytes,
-        raidDisks,
-        inSync,
-        map,
-        slots,
-        sync,
-        Optional.empty());
-  }
-
   /**
    * Returns a copy of this summary for an array that is unavailable. The copy has the given state,
    * which is {@code halted}, {@code path-lost} or {@code waiting}.

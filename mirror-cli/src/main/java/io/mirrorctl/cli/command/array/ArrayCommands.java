@@ -10,7 +10,7 @@ import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.AutostartNames;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.ShortDiskNames;
+import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.SnapshotName;
 import java.io.IOException;
 import java.util.Optional;
@@ -53,13 +53,13 @@ public final class ArrayCommands {
                   ArrayStatusFormatter.detail(
                       array,
                       TargetStatusFormatter.lun(array.name(), targets()),
-                      sendIfSupported(new NodeRequest.DiskNames()).orElse(ShortDiskNames.NONE)));
-      sendIfSupported(new NodeRequest.Pools())
-          .filter(pools -> pools.volume(name).isPresent())
-          .ifPresent(pools ->
-              report
-                  .addAll(SnapshotFormatter.summary(pools.snapshotsOf(name), console))
-                  .addAll(SnapshotFormatter.schedules(pools.scheduleOf(name).stream().toList())));
+                      node().call(new NodeRequest.DiskNames())));
+      PoolOverview pools = node().call(new NodeRequest.Pools());
+      if (pools.volume(name).isPresent()) {
+        report
+            .addAll(SnapshotFormatter.summary(pools.snapshotsOf(name), console))
+            .addAll(SnapshotFormatter.schedules(pools.scheduleOf(name).stream().toList()));
+      }
       console.print(report.build());
       return ExitCode.DONE;
     }
@@ -216,12 +216,12 @@ public final class ArrayCommands {
       } else {
         var _ = send(console, new NodeRequest.Stop(name));
       }
-      Optional<AutostartNames> autostart = sendIfSupported(new NodeRequest.Autostart());
-      if (autostart.isPresent() && autostart.get().configured().contains(name)) {
+      AutostartNames autostart = node().call(new NodeRequest.Autostart());
+      if (autostart.configured().contains(name)) {
         console.note(
             "%s starts again when the node restarts, because the node's configuration lists it",
             name);
-      } else if (autostart.isPresent() && autostart.get().remembered().contains(name)) {
+      } else if (autostart.remembered().contains(name)) {
         console.note(
             "%1$s starts again when the node restarts; to stop it permanently on all nodes, run mirrorctl stop %1$s --forget",
             name);

@@ -14,6 +14,7 @@ import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.answer.ReportedState.OfMember;
 import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.AutostartNames;
 import io.mirrorctl.node.daemon.DamageReport;
 import io.mirrorctl.node.daemon.DiskChange;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -221,11 +222,7 @@ abstract class ArrayRequestSubcommand extends NodeSubcommand {
     if ((request instanceof NodeRequest.Add || request instanceof NodeRequest.Replace)
         && mdadm.managesHost()
         && MdadmAutoAssemblyExclusion.hasBlockDevice(detail)
-        && sendIfSupported(new NodeRequest.Autostart())
-            .filter(names ->
-                names.configured().contains(detail.name())
-                    || names.remembered().contains(detail.name()))
-            .isPresent()) {
+        && startsWithNode(detail.name())) {
       mdadm.excludeInBackground(MdUuid.parse(detail.uuid()));
     }
     return detail;
@@ -242,11 +239,14 @@ abstract class ArrayRequestSubcommand extends NodeSubcommand {
         .toList();
   }
 
+  private boolean startsWithNode(String array) throws IOException, InterruptedException {
+    AutostartNames names = node().call(new NodeRequest.Autostart());
+    return names.configured().contains(array) || names.remembered().contains(array);
+  }
+
   private void checkUndamaged() throws IOException, InterruptedException {
     long damaged =
-        sendIfSupported(new NodeRequest.Damage(array(), false))
-            .orElse(DamageReport.EMPTY)
-            .bytes(DamageReport.Kind.DAMAGED);
+        node().call(new NodeRequest.Damage(array(), false)).bytes(DamageReport.Kind.DAMAGED);
     if (damaged > 0) {
       throw new CommandException(
           ExitCode.FAILED,

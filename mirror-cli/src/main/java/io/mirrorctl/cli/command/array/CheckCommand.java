@@ -16,7 +16,6 @@ import io.mirrorctl.node.daemon.CheckedSnapshot;
 import io.mirrorctl.node.daemon.ConsistencyCheckResult;
 import io.mirrorctl.node.daemon.DamageReport;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.ScrubResult;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.SnapshotName;
 import io.mirrorctl.node.daemon.VolumeCopy;
@@ -233,8 +232,7 @@ public final class CheckCommand extends NodeSubcommand {
       throws IOException, InterruptedException {
     Set<ExitCode> outcomes = EnumSet.noneOf(ExitCode.class);
     List<String> volumes =
-        sendIfSupported(new NodeRequest.Pools()).stream()
-            .flatMap(overview -> overview.snapshots().stream())
+        node().call(new NodeRequest.Pools()).snapshots().stream()
             .map(SnapshotDetail::volume)
             .filter(volume -> !covered.contains(volume))
             .distinct()
@@ -261,19 +259,11 @@ public final class CheckCommand extends NodeSubcommand {
     return outcomes;
   }
 
-  /** Returns an empty list if the node runs an earlier release. */
   private List<CheckedSnapshot> checkSnapshotsOf(
       Console console, String volume, boolean onlyOnCoordinator)
       throws IOException, InterruptedException {
-    try {
-      return verify(
-          console, new NodeRequest.CheckSnapshots(volume, Optional.empty(), onlyOnCoordinator));
-    } catch (CommandException e) {
-      if (e.code() != ExitCode.USAGE) {
-        throw e;
-      }
-      return List.of();
-    }
+    return verify(
+        console, new NodeRequest.CheckSnapshots(volume, Optional.empty(), onlyOnCoordinator));
   }
 
   private List<CheckedSnapshot> verify(Console console, NodeRequest.CheckSnapshots request)
@@ -300,42 +290,12 @@ public final class CheckCommand extends NodeSubcommand {
     if (convert) {
       return sendWithProgress(console, new NodeRequest.ConvertChecksums(array));
     }
-    try {
-      return sendWithProgress(console, new NodeRequest.Check(array, mend, restart));
-    } catch (CommandException e) {
-      if (e.code() != ExitCode.USAGE) {
-        throw e;
-      }
-      return new ConsistencyCheckResult(
-          legacyCheck(console, NodeRequest.Scrub.checking(array).withMend(mend)),
-          0,
-          DamageReport.EMPTY);
-    }
+    return sendWithProgress(console, new NodeRequest.Check(array, mend, restart));
   }
 
   private <T> T sendWithProgress(Console console, NodeRequest<T> request)
       throws IOException, InterruptedException {
     return SyncProgressDisplay.follow(console.progress(Env.system()), node(), request);
-  }
-
-  /**
-   * Runs the check with a request type that older nodes understand. The node might still be running
-   * an old release, because the monthly check can start between an upgrade and the node's restart.
-   */
-  private ScrubResult legacyCheck(Console console, NodeRequest.Scrub request)
-      throws IOException, InterruptedException {
-    try {
-      return sendWithProgress(console, request);
-    } catch (CommandException e) {
-      if (!mend || e.code() != ExitCode.USAGE) {
-        throw e;
-      }
-      ScrubResult result = sendWithProgress(console, NodeRequest.Scrub.checking(request.array()));
-      console.note(
-          "the node runs an older release without checksums, so it has only compared the"
-              + " disks; restart the node with this release");
-      return result;
-    }
   }
 
   private ExitCode exitCode(ConsistencyCheckResult result) {

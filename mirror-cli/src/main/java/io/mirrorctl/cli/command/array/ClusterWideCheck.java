@@ -6,8 +6,6 @@ import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.block.ShellQuoter;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.node.answer.CommandException;
-import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayPlacement;
 import io.mirrorctl.node.daemon.ArrayPlacement.Peer;
 import io.mirrorctl.node.daemon.ArrayPlacement.State;
@@ -87,18 +85,7 @@ final class ClusterWideCheck {
       ArrayPlacement now = node.call(new NodeRequest.Placement(array, Optional.empty(), false));
       return new ClusterWideCheck(node, array, !now.peers().isEmpty(), now.uuid());
     } catch (IOException e) {
-      boolean earlierRelease =
-          e instanceof CommandException refusal && refusal.code() == ExitCode.USAGE;
-      return new ClusterWideCheck(
-          node, array, !earlierRelease || mayBeShared(node, array), Optional.empty());
-    }
-  }
-
-  private static boolean mayBeShared(NodeClient node, String array) throws InterruptedException {
-    try {
-      return node.call(new NodeRequest.Discover()).sharedArrays().contains(array);
-    } catch (IOException e) {
-      return true;
+      return new ClusterWideCheck(node, array, true, Optional.empty());
     }
   }
 

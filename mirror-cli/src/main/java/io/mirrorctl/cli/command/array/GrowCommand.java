@@ -15,7 +15,6 @@ import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.OptionalInt;
@@ -313,10 +312,8 @@ public final class GrowCommand extends ArraySubcommand {
     FileSystemGrowth remaining =
         FileSystemGrowth.remaining(
             array(),
-            sendIfSupported(new NodeRequest.Holders())
-                .orElse(Map.of())
-                .getOrDefault(array(), ArrayHolder.NONE),
-            sendIfSupported(new NodeRequest.MountedFileSystems()).orElse(List.of()));
+            node().call(new NodeRequest.Holders()).getOrDefault(array(), ArrayHolder.NONE),
+            node().call(new NodeRequest.MountedFileSystems()));
     return resizeFs && remaining.host().isEmpty() && isLun()
         ? FileSystemGrowth.onInitiator(array())
         : remaining;

@@ -24,28 +24,13 @@ import java.util.Optional;
  * @param host the name of this host in {@code older}
  * @param older the services that run an older version, those of this host first
  * @param isInstalledNewest whether no service runs a later build than this command
- * @param knowsOtherHosts whether the node has reported the services of the other hosts
  */
 record OlderServicesReport(
-    BuildIdentity installed,
-    String host,
-    List<RunningVersion> older,
-    boolean isInstalledNewest,
-    boolean knowsOtherHosts) {
+    BuildIdentity installed, String host, List<RunningVersion> older, boolean isInstalledNewest) {
   private static final String INDENT = " ".repeat(10);
 
   /** The largest number of services that a line names. */
   private static final int MAX_NAMED = 8;
-
-  /** Returns the report for a node of release 0.4 or earlier, which reports no versions. */
-  static OlderServicesReport withOldNode(
-      BuildIdentity installed, List<HostService> local, String host) {
-    boolean foundNode =
-        local.stream().anyMatch(one -> one.kind() == ServiceKind.NODE && !one.runsInstalled());
-    var node = RunningVersion.of(host, ServiceKind.NODE, Optional.empty());
-    return merge(
-        installed, local, new ClusterVersions(host, foundNode ? List.of() : List.of(node)), false);
-  }
 
   /**
    * Combines the command's own view of this host with the node's view. The command's is more
@@ -53,14 +38,6 @@ record OlderServicesReport(
    */
   static OlderServicesReport of(
       BuildIdentity installed, List<HostService> local, ClusterVersions reported) {
-    return merge(installed, local, reported, true);
-  }
-
-  private static OlderServicesReport merge(
-      BuildIdentity installed,
-      List<HostService> local,
-      ClusterVersions reported,
-      boolean knowsOtherHosts) {
     String host = reported.node();
     List<RunningVersion> all = new ArrayList<>(local.stream().map(one -> one.on(host)).toList());
     reported.services().stream()
@@ -76,7 +53,7 @@ record OlderServicesReport(
         .forEach(older::add);
     older.sort(Comparator.comparing(one -> !one.host().equals(host)));
     return new OlderServicesReport(
-        installed, host, List.copyOf(older), !versions.hasNewerThan(installed), knowsOtherHosts);
+        installed, host, List.copyOf(older), !versions.hasNewerThan(installed));
   }
 
   /** Returns whether the installed program has replaced a build that cannot be ordered with it. */
@@ -171,9 +148,6 @@ record OlderServicesReport(
     }
     if (older.stream().anyMatch(service -> service.hasKind(ServiceKind.ATTACH_SUPERVISOR))) {
       advice.add("An attach supervisor keeps its version until its array is attached again.");
-    }
-    if (!knowsOtherHosts) {
-      advice.add("This host's node is too old to report the versions of other hosts.");
     }
     return advice;
   }

@@ -44,7 +44,7 @@ record PoolArguments(NodeClient node, PoolOverview overview) {
     try {
       return Optional.of(node.call(request));
     } catch (CommandException e) {
-      if (e.code() != ExitCode.NO_NODE && e.code() != ExitCode.USAGE) {
+      if (e.code() != ExitCode.NO_NODE) {
         throw e;
       }
       return Optional.empty();

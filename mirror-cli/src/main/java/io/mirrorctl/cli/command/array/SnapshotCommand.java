@@ -16,7 +16,6 @@ import io.mirrorctl.node.daemon.SnapshotName;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
-import java.util.Map;
 import java.util.Optional;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Mixin;
@@ -108,10 +107,7 @@ public final class SnapshotCommand extends NodeSubcommand {
       throws IOException, InterruptedException {
     if (AttachmentStateRecord.find(volume).isEmpty()) {
       List<String> hosts =
-          sendIfSupported(new NodeRequest.Holders())
-              .orElse(Map.of())
-              .getOrDefault(volume, ArrayHolder.NONE)
-              .allHosts();
+          node().call(new NodeRequest.Holders()).getOrDefault(volume, ArrayHolder.NONE).allHosts();
       if (!hosts.isEmpty()) {
         console.note(
             "%s is attached on %s, so the snapshot lacks the data that is still cached there; to include it, run the command on that host",
@@ -181,7 +177,7 @@ public final class SnapshotCommand extends NodeSubcommand {
     }
     report.addAll(
         SnapshotFormatter.schedules(
-            sendIfSupported(new NodeRequest.Schedules()).orElse(List.of()).stream()
+            node().call(new NodeRequest.Schedules()).stream()
                 .filter(one -> volume.map(one.volume()::equals).orElse(true))
                 .toList()));
     console.print(report.build());

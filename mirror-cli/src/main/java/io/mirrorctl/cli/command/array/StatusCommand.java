@@ -14,7 +14,6 @@ import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.BuildIdentity;
 import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayHolder;
@@ -96,9 +95,9 @@ public final class StatusCommand extends NodeSubcommand {
       }
       throw e;
     }
-    Map<String, List<String>> risks = sendIfSupported(new NodeRequest.Risks()).orElse(Map.of());
-    Optional<Health> health = sendIfSupported(new NodeRequest.Problems());
-    PoolOverview pools = sendIfSupported(new NodeRequest.Pools()).orElse(PoolOverview.NONE);
+    Map<String, List<String>> risks = node().call(new NodeRequest.Risks());
+    Health health = node().call(new NodeRequest.Problems());
+    PoolOverview pools = node().call(new NodeRequest.Pools());
     CommandOutputReport.Builder report =
         CommandOutputReport.builder()
             .addAll(
@@ -108,39 +107,27 @@ public final class StatusCommand extends NodeSubcommand {
                     risks,
                     health,
                     targets(),
-                    sendIfSupported(new NodeRequest.Holders()).orElse(Map.of()),
+                    node().call(new NodeRequest.Holders()),
                     Multimaps.index(
-                        sendIfSupported(new NodeRequest.MountedFileSystems()).orElse(List.of()),
-                        FileSystemUsage::array),
+                        node().call(new NodeRequest.MountedFileSystems()), FileSystemUsage::array),
                     pools,
-                    sendIfSupported(new NodeRequest.DiskIo()).orElse(null)))
+                    node().call(new NodeRequest.DiskIo())))
             .addAll(PoolStatusFormatter.tables(pools, console))
             .addAll(SnapshotFormatter.summary(pools.snapshots(), console))
             .addAll(SnapshotFormatter.schedules(pools.schedules()));
     report.addAll(insecure(sendIfSupported(new NodeRequest.InsecureProtocols())));
-    health.ifPresent(known -> report.addAll(HealthReportFormatter.of(known, pools, console)));
-    OlderServicesReport older = olderServices(health, await(local));
+    report.addAll(HealthReportFormatter.of(health, pools, console));
+    OlderServicesReport older =
+        OlderServicesReport.of(
+            BuildIdentity.current(), await(local), node().call(new NodeRequest.Versions()));
     report.addAll(console.isHumanReadable() ? older.text() : older.data());
     console.print(report.build());
     console.checkOutputWritten();
     if (arrays.stream().anyMatch(ArraySummary::isRestarting)) {
       return false;
     }
-    // Nodes of earlier releases have no list of problems.
-    return health
-        .map(known ->
-            known.problems().stream()
-                .noneMatch(problem -> failsTest(problem, known.node(), arrays)))
-        .orElseGet(() -> risks.isEmpty() && arrays.stream().allMatch(ArraySummary::hasAllMembers));
-  }
-
-  private OlderServicesReport olderServices(Optional<Health> health, List<HostService> local)
-      throws IOException, InterruptedException {
-    Optional<ClusterVersions> reported = sendIfSupported(new NodeRequest.Versions());
-    return reported.isPresent()
-        ? OlderServicesReport.of(BuildIdentity.current(), local, reported.get())
-        : OlderServicesReport.withOldNode(
-            BuildIdentity.current(), local, health.map(Health::node).orElseGet(HostName::local));
+    return health.problems().stream()
+        .noneMatch(problem -> failsTest(problem, health.node(), arrays));
   }
 
   /** Reports the older services of a host without a running node, such as a witness. */
@@ -194,21 +181,17 @@ public final class StatusCommand extends NodeSubcommand {
             .anyMatch(slot -> problem.nodes().contains(slot.node()));
   }
 
-  /**
-   * Builds a report with one line per array, in the style of /proc/mdstat.
-   *
-   * @param diskIo how the node performs disk I/O, or null if the node does not report it
-   */
+  /** Builds a report with one line per array, in the style of /proc/mdstat. */
   private static CommandOutputReport report(
       Console console,
       List<ArraySummary> arrays,
       Map<String, List<String>> risks,
-      Optional<Health> health,
+      Health health,
       List<TargetStatus> targets,
       Map<String, ArrayHolder> holders,
       ListMultimap<String, FileSystemUsage> fileSystems,
       PoolOverview pools,
-      @Nullable DiskIoMethodStatus diskIo) {
+      DiskIoMethodStatus diskIo) {
     CommandOutputReport.Builder report = CommandOutputReport.builder();
     if (!console.isHumanReadable()) {
       report.items(
@@ -223,9 +206,7 @@ public final class StatusCommand extends NodeSubcommand {
                       holders.getOrDefault(array.name(), ArrayHolder.NONE),
                       fileSystems.get(array.name())))
               .toList());
-      return diskIo == null
-          ? report.data("diskIo", null).build()
-          : report.group("diskIo", diskIo(diskIo)).build();
+      return report.group("diskIo", diskIo(diskIo)).build();
     }
     if (arrays.isEmpty()) {
       report.line("no arrays");
@@ -239,8 +220,7 @@ public final class StatusCommand extends NodeSubcommand {
       }
       ArrayHolder holder = holders.getOrDefault(array.name(), ArrayHolder.NONE);
       Optional<Problem> critical =
-          health.stream()
-              .flatMap(known -> known.local().problems().stream())
+          health.local().problems().stream()
               .filter(problem ->
                   problem.severity() == Severity.CRITICAL && problem.array().equals(array.name()))
               .findFirst();
@@ -269,22 +249,17 @@ public final class StatusCommand extends NodeSubcommand {
               : array.hasAllMembers() ? OutputSeverity.PLAIN : OutputSeverity.WARNING);
       fileSystems.get(array.name()).forEach(usage -> report.line(FileSystemFormatter.line(usage)));
       ArrayHolderFormatter.lines(holder).forEach(report::line);
-      if (health.isEmpty()) {
-        risks
-            .getOrDefault(array.name(), List.of())
-            .forEach(risk -> report.line("  at risk: " + risk, OutputSeverity.BAD));
-      }
       array
           .namesake()
           .ifPresent(notice -> report.line("  note: " + notice, OutputSeverity.WARNING));
     }
-    if (diskIo != null && !arrays.isEmpty()) {
+    if (!arrays.isEmpty()) {
       diskIo.notice().ifPresent(notice -> report.line(notice, OutputSeverity.WARNING));
     }
     return report.build();
   }
 
-  /** Reports the node's opt-out from authentication. Nodes of earlier releases report nothing. */
+  /** Reports the node's opt-out from authentication. Nodes of release 0.6 report nothing. */
   private static CommandOutputReport insecure(Optional<List<String>> protocols) {
     var report = CommandOutputReport.builder().data("insecure", protocols);
     protocols

@@ -94,9 +94,8 @@ final class DiskAliases {
     try {
       return Optional.of(node.call(new NodeRequest.Discover()));
     } catch (IOException e) {
-      if (e instanceof CommandException refusal
-          && (refusal.code() == ExitCode.NO_NODE || refusal.code() == ExitCode.USAGE)) {
-        return Optional.empty(); // There is no node, or it runs an earlier release.
+      if (e instanceof CommandException refusal && refusal.code() == ExitCode.NO_NODE) {
+        return Optional.empty();
       }
       throw new IllegalArgumentException(
           "cannot look up the cluster's disks: " + e.getMessage(), e);

@@ -47,8 +47,8 @@ public abstract class NodeSubcommand extends Subcommand {
   }
 
   /**
-   * Returns the node's response, or empty if the node runs a release that does not support the
-   * request.
+   * Returns the node's response to a request that release 0.6 lacks, or empty if the node runs that
+   * release.
    */
   protected final <A> Optional<A> sendIfSupported(NodeRequest<A> request)
       throws IOException, InterruptedException {
@@ -64,7 +64,7 @@ public abstract class NodeSubcommand extends Subcommand {
 
   /** Returns the iSCSI targets of the node. */
   protected final List<TargetStatus> targets() throws IOException, InterruptedException {
-    return sendIfSupported(new NodeRequest.Targets()).orElse(List.of());
+    return node().call(new NodeRequest.Targets());
   }
 
   /** Validates a node name or node number that was given on the command line. */

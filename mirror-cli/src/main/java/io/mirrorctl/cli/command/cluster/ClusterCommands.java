@@ -46,7 +46,7 @@ public final class ClusterCommands {
     protected ExitCode run(Console console) throws IOException, InterruptedException {
       var eject = new NodeRequest.Eject(nodeName(victim), fenced);
       // The pools of a dead node are no longer listed afterwards.
-      PoolOverview pools = sendIfSupported(new NodeRequest.Pools()).orElse(PoolOverview.NONE);
+      PoolOverview pools = node().call(new NodeRequest.Pools());
       ExitCode code =
           dryRun.isGiven() ? performDryRun(console, eject) : sendAndPrint(console, eject);
       List<String> snapshots =

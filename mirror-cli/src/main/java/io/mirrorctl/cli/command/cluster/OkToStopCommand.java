@@ -2,12 +2,9 @@ package io.mirrorctl.cli.command.cluster;
 
 import io.mirrorctl.cli.command.base.DurationOptionParser;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
-import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.turn.OldNodeTurnCheck;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.HostShutdownReadiness;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -76,20 +73,8 @@ public final class OkToStopCommand extends NodeSubcommand {
   }
 
   private HostShutdownReadiness check() throws IOException, InterruptedException {
-    HostShutdownReadiness report = askNode();
-    return report.reasons().isEmpty()
-        ? new HostShutdownReadiness(
-            OldNodeTurnCheck.run(node(), HostSystem.local(), root()).stream().toList(),
-            report.notes())
-        : report;
-  }
-
-  private HostShutdownReadiness askNode() throws IOException, InterruptedException {
-    return sendIfSupported(new NodeRequest.OkToStop())
-        .orElseThrow(() ->
-            new CommandException(
-                ExitCode.FAILED,
-                "the node runs an earlier release that does not support this check; use mirrorctl status --test to verify that no array is degraded"));
+    node().checkRelease();
+    return node().call(new NodeRequest.OkToStop());
   }
 
   private static CommandOutputReport render(HostShutdownReadiness report) {

@@ -27,8 +27,8 @@ import java.util.stream.Stream;
  * <p>Threading: one thread at a time.
  */
 final class AlertInput {
-  /** The view of a node of an earlier release, which reports only through its events. */
-  static final AlertView EARLIER_RELEASE =
+  /** The view until the node has supplied one. */
+  private static final AlertView NO_VIEW =
       new AlertView("", List.of(), List.of(), true, false, Optional.empty(), Map.of());
 
   private static final Set<String> REPEAT_A_PROBLEM =
@@ -68,7 +68,7 @@ final class AlertInput {
   private final IncidentTracker tracker;
   private final Severity minSeverity;
   private final String host;
-  private AlertView latest = EARLIER_RELEASE;
+  private AlertView latest = NO_VIEW;
   private Optional<Finding> unreachable = Optional.empty();
 
   /**

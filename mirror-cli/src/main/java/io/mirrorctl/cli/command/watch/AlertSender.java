@@ -7,8 +7,6 @@ import com.google.common.hash.Hashing;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.HostName;
-import io.mirrorctl.node.answer.CommandException;
-import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.AlertRecordChange;
 import io.mirrorctl.node.daemon.AlertView;
 import io.mirrorctl.node.daemon.NodeEvent;
@@ -129,11 +127,7 @@ final class AlertSender implements AutoCloseable {
   private static Optional<AlertView> await(Future<AlertView> call) throws InterruptedException {
     try {
       return Optional.of(call.get(REQUEST_TIMEOUT.toMillis(), TimeUnit.MILLISECONDS));
-    } catch (ExecutionException e) {
-      return e.getCause() instanceof CommandException refusal && refusal.code() == ExitCode.USAGE
-          ? Optional.of(AlertInput.EARLIER_RELEASE)
-          : Optional.empty();
-    } catch (TimeoutException _) {
+    } catch (ExecutionException | TimeoutException _) {
       return Optional.empty();
     } finally {
       call.cancel(true); // The interrupt closes the connection to a node that hangs.

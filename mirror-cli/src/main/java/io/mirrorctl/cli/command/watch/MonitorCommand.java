@@ -174,7 +174,7 @@ public final class MonitorCommand extends NodeSubcommand {
       while (true) {
         try {
           env.ioWhenPossible(watchdog::check);
-          listen(node, listener, console);
+          listen(node, listener);
           return ExitCode.DONE;
         } catch (CommandException e) {
           watchdog.onDisconnected();
@@ -289,32 +289,17 @@ public final class MonitorCommand extends NodeSubcommand {
         || !names.isEmpty();
   }
 
-  private static void listen(
-      NodeClient node, NodeClient.Progress<NodeEvent> listener, Console console)
+  private static void listen(NodeClient node, NodeClient.Progress<NodeEvent> listener)
       throws IOException, InterruptedException {
     try {
-      subscribe(node, listener, console);
+      node.checkRelease();
+      node.call(new NodeRequest.Monitor(true), NodeEvent.class, listener);
     } catch (NodeClient.NodeDisconnectedException e) {
       throw new CommandException(
           ExitCode.NO_NODE,
           "the node at %s has stopped; check its log if this was unexpected"
               .formatted(node.socket()),
           e);
-    }
-  }
-
-  private static void subscribe(
-      NodeClient node, NodeClient.Progress<NodeEvent> listener, Console console)
-      throws IOException, InterruptedException {
-    try {
-      node.call(new NodeRequest.Monitor(true), NodeEvent.class, listener);
-    } catch (CommandException e) {
-      if (e.code() != ExitCode.USAGE) {
-        throw e;
-      }
-      console.note(
-          "the node runs an older release, which reports new events but not existing problems");
-      node.call(new NodeRequest.Monitor(), NodeEvent.class, listener);
     }
   }
 

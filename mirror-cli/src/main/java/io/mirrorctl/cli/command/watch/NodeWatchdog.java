@@ -82,7 +82,7 @@ final class NodeWatchdog implements AutoCloseable {
       onResponse(true);
     } catch (IOException e) {
       if (e instanceof CommandException refusal && refusal.code() != ExitCode.NO_NODE) {
-        onResponse(false); // The node is busy or runs an earlier release.
+        onResponse(false); // The node is busy.
       } else {
         booting = starting;
       }

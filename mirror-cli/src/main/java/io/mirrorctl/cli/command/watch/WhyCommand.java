@@ -34,12 +34,11 @@ public final class WhyCommand extends NodeSubcommand {
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     List<BlockedOperation> waiters = node().call(new NodeRequest.Why(name.map(this::array)));
-    PoolOverview pools = sendIfSupported(new NodeRequest.Pools()).orElse(PoolOverview.NONE);
-    Optional<Health> health = sendIfSupported(new NodeRequest.Problems()).map(this::relevant);
+    PoolOverview pools = node().call(new NodeRequest.Pools());
+    Health health = relevant(node().call(new NodeRequest.Problems()));
     CommandOutputReport.Builder report =
-        CommandOutputReport.builder()
-            .addAll(report(console, waiters, health.map(Health::problems).orElse(List.of())));
-    health.ifPresent(known -> report.addAll(HealthReportFormatter.of(known, pools, console)));
+        CommandOutputReport.builder().addAll(report(console, waiters, health.problems()));
+    report.addAll(HealthReportFormatter.of(health, pools, console));
     console.print(report.build());
     return ExitCode.DONE;
   }

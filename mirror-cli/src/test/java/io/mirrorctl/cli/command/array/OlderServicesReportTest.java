@@ -68,8 +68,6 @@ class OlderServicesReportTest {
   void aUserWhoCannotInspectProcessesGetsTheViewOfTheNode() {
     RunningVersion disk = service(DISK_SERVER, EARLIER, false).on("h1");
     assertThat(report(LATER, List.of(), disk).older()).containsExactly(disk);
-    assertThat(OlderServicesReport.withOldNode(LATER, List.of(), "h1").older())
-        .containsExactly(RunningVersion.of("h1", NODE, Optional.empty()));
   }
 
   @Test

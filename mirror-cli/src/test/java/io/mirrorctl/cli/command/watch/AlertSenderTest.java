@@ -6,8 +6,7 @@ import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.ReportFormat;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.node.answer.CommandException;
-import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.AlertView;
 import io.mirrorctl.node.daemon.EventKind;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.Severity;
@@ -19,13 +18,14 @@ import java.io.Writer;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
+import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Tests a sender whose node rejects the request for alerts, as all earlier releases do. */
 class AlertSenderTest {
   @TempDir Path directory;
   private final CompletableFuture<NodeEvent> sent = new CompletableFuture<>();
@@ -36,10 +36,8 @@ class AlertSenderTest {
     Path socket = directory.resolve("node");
     var nowhere = new PrintWriter(Writer.nullWriter());
     var console = new Console(nowhere, nowhere, ReportFormat.TEXT, false, false);
-    ControlServer.Service earlierRelease =
-        (_, _) -> {
-          throw new CommandException(ExitCode.USAGE, "unknown request");
-        };
+    ControlServer.Service service =
+        (_, _) -> new AlertView("", List.of(), List.of(), true, false, Optional.empty(), Map.of());
     var settings =
         new AlertSender.Settings(
             AlertSender.group(List.of()),
@@ -47,7 +45,7 @@ class AlertSenderTest {
             TestTimeout.AFTER,
             Severity.WARNING);
     try (var file = ControlSocketFile.open(socket);
-        var node = new ControlServer(file, earlierRelease, env);
+        var node = new ControlServer(file, service, env);
         var hook =
             new EventHookRunner(
                 new EventHookRunner.Settings("true", TestTimeout.AFTER), socket, console, env);
@@ -62,11 +60,6 @@ class AlertSenderTest {
       assertThat(alert.array()).isEqualTo("vol");
       assertThat(alert.message()).contains("[path-lost]");
     }
-  }
-
-  @Test
-  void theEventsOfAnEarlierReleaseBecomeAlerts() throws Exception {
-    assertAlert(sent::complete);
   }
 
   @Test

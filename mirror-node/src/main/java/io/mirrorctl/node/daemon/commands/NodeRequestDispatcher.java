@@ -193,8 +193,7 @@ public final class NodeRequestDispatcher {
       }
       case NodeRequest.Holders _ -> health.holders().current();
       case NodeRequest.Detail r -> detail(arrays.find(r.array()));
-      case NodeRequest.Status r ->
-          r.setNames() ? status() : status().stream().map(ArraySummary::withoutSetName).toList();
+      case NodeRequest.Status _ -> status();
       case NodeRequest.Add r -> detail(management.add(r, listener));
       case NodeRequest.Confirm r -> detail(management.confirm(r));
       case NodeRequest.Fail r -> detailWithoutConfigNotice(management.fail(r));

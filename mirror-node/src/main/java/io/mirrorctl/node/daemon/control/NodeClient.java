@@ -26,6 +26,9 @@ import tools.jackson.databind.JsonNode;
 
 /** The client side of the control socket, which sends requests to a node. */
 public final class NodeClient {
+  /** A request that release 0.6 has introduced. */
+  private static final NodeRequest<?> RELEASE_PROBE = new NodeRequest.Schedules();
+
   private final Path socket;
   private final Observer observer;
 
@@ -160,7 +163,7 @@ public final class NodeClient {
           }
           case NodeReply.Failed failed -> {
             observer.onReply(nodeRequest, false);
-            throw toException(failed);
+            throw toException(nodeRequest, failed);
           }
         }
       }
@@ -178,13 +181,22 @@ public final class NodeClient {
 
   /** Returns the status of the node's arrays. */
   public List<ArraySummary> status() throws IOException, InterruptedException {
+    return call(new NodeRequest.Status(true));
+  }
+
+  /**
+   * Refuses a node of release 0.5 or older. Every request that a node does not know runs this
+   * check, so callers need it only if such a node would answer incompletely.
+   *
+   * @throws CommandException if the node is that old; a node that fails otherwise passes
+   */
+  public void checkRelease() throws CommandException, InterruptedException {
     try {
-      return call(new NodeRequest.Status(true));
-    } catch (CommandException e) {
-      if (e.code() != ExitCode.USAGE) {
-        throw e;
+      var _ = new NodeClient(socket).call(RELEASE_PROBE);
+    } catch (IOException e) {
+      if (unsupportedRelease().equals(e.getMessage())) {
+        throw new CommandException(ExitCode.FAILED, unsupportedRelease(), e);
       }
-      return call(new NodeRequest.Status()); // The node runs the first release.
     }
   }
 
@@ -248,17 +260,29 @@ public final class NodeClient {
     return failure;
   }
 
-  private CommandException toException(NodeReply.Failed failed) {
+  private CommandException toException(NodeRequest<?> request, NodeReply.Failed failed)
+      throws CommandException, InterruptedException {
     ExitCode code =
         Arrays.stream(ExitCode.values())
             .filter(c -> c.code() == failed.exit())
             .findFirst()
             .orElse(ExitCode.FAILED);
+    if (!failed.message().startsWith(ControlConnection.UNKNOWN_REQUEST_PREFIX)) {
+      return new CommandException(code, failed.message());
+    }
+    if (request.equals(RELEASE_PROBE)) {
+      // Callers take the status USAGE for a node of release 0.6.
+      return new CommandException(ExitCode.FAILED, unsupportedRelease());
+    }
+    checkRelease();
     return new CommandException(
         code,
-        failed.message().startsWith(ControlConnection.UNKNOWN_REQUEST_PREFIX)
-            ? "the node at %s runs an older release, which does not support this request; restart the node with the current release"
-                .formatted(socket)
-            : failed.message());
+        "the node at %s runs an older release, which does not support this request; restart the node with the current release"
+            .formatted(socket));
+  }
+
+  private String unsupportedRelease() {
+    return "the node at %s runs release 0.5 or older, which this release does not support; upgrade to 0.6 first, or stop all old services and start the new ones"
+        .formatted(socket);
   }
 }

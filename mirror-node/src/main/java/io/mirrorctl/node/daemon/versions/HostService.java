@@ -27,6 +27,11 @@ public record HostService(
     return on("").label();
   }
 
+  /** Returns whether the process runs release 0.5 or older. */
+  public boolean runsUnsupportedRelease() {
+    return HostServices.isUnsupported(build);
+  }
+
   /** Returns the build, or "0.4 or earlier". */
   public String versionText() {
     return on("").versionText();

@@ -50,6 +50,9 @@ public final class HostServices {
   /** The version that releases 0.1 to 0.4 all have in their manifests. */
   private static final String UNNUMBERED_VERSION = "0.1.0";
 
+  private static final BuildIdentity OLDEST_SUPPORTED = new BuildIdentity("0.6.0");
+  private static final Path PACKAGE_JAR = Path.of("/usr/lib/mirrorctl", JAR);
+
   private static final Pattern UNIT =
       Pattern.compile("(?m)^(?!.*/user@).*/(mirrorctl[-@][^/\n]*\\.service)$");
 
@@ -87,6 +90,46 @@ public final class HostServices {
     Optional<Path> jar = programJar(System.getProperty("java.class.path", ""));
     return new HostServices(
         PROC, jar, BuildIdentity.current(), jar.filter(HostServices::isSystemWide).isPresent());
+  }
+
+  /**
+   * Returns a scanner that also finds the services of the system's installation, even if the
+   * calling program is not installed.
+   */
+  public static HostServices ofSystem() {
+    Path jar = programJar(System.getProperty("java.class.path", "")).orElse(PACKAGE_JAR);
+    return new HostServices(PROC, Optional.of(jar), BuildIdentity.current(), true);
+  }
+
+  /**
+   * Returns whether a process is known to run release 0.5 or older. The result is false for another
+   * program, and for a process that cannot be inspected.
+   */
+  public static boolean runsUnsupportedRelease(long pid) {
+    Path process = PROC.resolve(Long.toString(pid));
+    try {
+      List<String> words = commandLine(process);
+      int main = words.indexOf(MAIN_CLASS);
+      if (main < 1) {
+        return false;
+      }
+      Optional<BuildIdentity> declared = declaredBuild(words.subList(0, main));
+      return isUnsupported(declared.isPresent() ? declared : buildOf(openJar(process)));
+    } catch (IOException | DirectoryIteratorException e) {
+      return false;
+    }
+  }
+
+  static boolean isUnsupported(Optional<BuildIdentity> build) {
+    return build.map(known -> known.isOlderThan(OLDEST_SUPPORTED)).orElse(true);
+  }
+
+  /** Returns the command line of a Java process, and nothing for any other process. */
+  private static List<String> commandLine(Path process) throws IOException {
+    // Reading the command line of an arbitrary process could wait for that process's stalled I/O.
+    return read(process.resolve("comm")).equals("java\n")
+        ? Splitter.on('\0').splitToList(read(process.resolve("cmdline")))
+        : List.of();
   }
 
   private static Optional<Path> programJar(String classPath) {
@@ -159,11 +202,7 @@ public final class HostServices {
 
   private Optional<HostService> inspect(long pid, Path process, Path ownJar, boolean checkLibraries)
       throws IOException {
-    // Reading the command line of an arbitrary process could wait for that process's stalled I/O.
-    if (!read(process.resolve("comm")).equals("java\n")) {
-      return Optional.empty();
-    }
-    List<String> words = Splitter.on('\0').splitToList(read(process.resolve("cmdline")));
+    List<String> words = commandLine(process);
     int main = words.indexOf(MAIN_CLASS);
     if (main < 1) {
       return Optional.empty();

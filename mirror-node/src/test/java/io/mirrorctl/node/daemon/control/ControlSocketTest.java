@@ -6,6 +6,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.array.NewArray;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArraySummary;
@@ -25,7 +26,6 @@ import java.nio.channels.SocketChannel;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.PosixFilePermissions;
-import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
@@ -34,6 +34,7 @@ import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import tools.jackson.databind.JsonNode;
 
@@ -93,35 +94,6 @@ class ControlSocketTest {
     assertThatThrownBy(() -> node("n")).hasMessageContaining("not a socket");
 
     assertThat(socket()).hasContent("precious");
-  }
-
-  @Test
-  void aNodeOfTheFirstReleaseThatDoesNotKnowARequestIsNamed() throws Exception {
-    Files.createDirectories(socket().getParent());
-    try (var older = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
-      older.bind(UnixDomainSocketAddress.of(socket()));
-      var answered =
-          CompletableFuture.supplyAsync(() -> {
-            try (SocketChannel client = older.accept()) {
-              client.read(ByteBuffer.allocate(1000));
-              return client.write(
-                  UTF_8.encode(
-                      """
-                      {"reply":"failed","message":"this is no request that a node of this release \
-                      knows: Could not resolve type id 'set-quorum-owner'","exit":2}
-                      """));
-            } catch (IOException e) {
-              throw new UncheckedIOException(e);
-            }
-          });
-
-      assertThatThrownBy(() -> new NodeClient(socket()).call(new NodeRequest.Members()))
-          .hasMessage(
-              "the node at %s runs an older release, which does not support this request; restart the node with the current"
-                  + " release",
-              socket());
-      assertThat(answered).succeedsWithin(Duration.ofMinutes(1));
-    }
   }
 
   /** Otherwise, a client that wants to wait for the next node, as the monitor does, would fail. */
@@ -203,7 +175,7 @@ class ControlSocketTest {
 
   /** Older clients reject unknown keys. */
   @Test
-  void clientsOfTheFirstReleaseGetTheKeysThatTheyKnow() throws Exception {
+  void clientsOfRelease06GetTheKeysThatTheyKnow() throws Exception {
     Path disk = directory.resolve("a");
     try (var file = new RandomAccessFile(disk.toFile(), "rw")) {
       file.setLength(8 << 20);
@@ -214,6 +186,7 @@ class ControlSocketTest {
       assertThat(answer("{\"do\":\"status\"}").get(0).propertyNames())
           .containsExactlyInAnyOrder(
               "name",
+              "setName",
               "state",
               "readOnly",
               "sizeBytes",
@@ -334,6 +307,31 @@ class ControlSocketTest {
   private void sendAndClose(byte[] bytes) throws IOException {
     try (var channel = SocketChannel.open(UnixDomainSocketAddress.of(socket()))) {
       channel.write(ByteBuffer.wrap(bytes));
+    }
+  }
+
+  @ParameterizedTest
+  @CsvSource({
+    "true, USAGE, 'runs an older release, which does not support this request; restart the node'",
+    "false, FAILED, 'runs release 0.5 or older, which this release does not support; upgrade to 0.6'"
+  })
+  void aNodeThatDoesNotKnowARequestIsNamedWithItsRelease(
+      boolean isRelease06, ExitCode code, String text) throws Exception {
+    ControlServer.Service older =
+        (request, _) -> {
+          if (isRelease06 && request instanceof NodeRequest.Schedules) {
+            return List.of();
+          }
+          throw new CommandException(ExitCode.USAGE, ControlConnection.UNKNOWN_REQUEST_PREFIX);
+        };
+    try (var file = ControlSocketFile.open(socket());
+        var node = new ControlServer(file, older, Env.system())) {
+      node.start();
+
+      assertThatThrownBy(() -> new NodeClient(socket()).call(new NodeRequest.VerifiesReads()))
+          .hasMessageStartingWith("the node at %s %s", socket(), text)
+          .isInstanceOfSatisfying(
+              CommandException.class, refusal -> assertThat(refusal.code()).isEqualTo(code));
     }
   }
 }

@@ -59,6 +59,21 @@ class HostServicesTest {
   }
 
   @Test
+  void onlyAProcessOfRelease05OrOlderIsUnsupported() throws IOException {
+    long unnumbered = run(install("program", UNNUMBERED), "zookeeper");
+    long fifth = run(install("program", LATER), "serve-disk");
+    long sixth = run(install("program", "0.6.0+20260303000000.gcccccccccccc"), "node");
+
+    assertThat(scan(Path.of("/proc"), LATER, false))
+        .filteredOn(HostService::runsUnsupportedRelease)
+        .extracting(HostService::pid)
+        .containsExactly(unnumbered, fifth);
+    assertThat(List.of(unnumbered, fifth, sixth, ProcessHandle.current().pid()))
+        .filteredOn(HostServices::runsUnsupportedRelease)
+        .containsExactly(unnumbered, fifth);
+  }
+
+  @Test
   void findsTheOtherDirectoriesOfAnArchiveButNoUnrelatedInstallation() throws IOException {
     var _ = install("program", LATER);
     Path old = install("program-old", EARLIER);
