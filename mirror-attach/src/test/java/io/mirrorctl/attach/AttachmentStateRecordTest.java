@@ -84,4 +84,17 @@ class AttachmentStateRecordTest {
 
     assertThat(AttachmentStateRecord.exists(record.name())).isFalse();
   }
+
+  @Test
+  void aRecordWithoutABindingClaimsNoDevice(@TempDir Path directory) throws IOException {
+    Files.writeString(
+        directory.resolve("state"),
+        "process=%s\nvia=FUSE\ndevice=/dev/absent\nnode=n1\ntrouble=\n"
+            .formatted(AttachmentStateRecord.processIdentity(ProcessHandle.current().pid())));
+
+    AttachmentStateRecord record = AttachmentStateRecord.find(directory.toString()).orElseThrow();
+
+    assertThat(record.device()).isEmpty();
+    assertThat(record.stateText()).startsWith("fails: ").contains("release 0.5 or older");
+  }
 }

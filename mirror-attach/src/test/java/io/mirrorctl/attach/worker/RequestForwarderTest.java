@@ -370,14 +370,14 @@ class RequestForwarderTest {
   void theLogIsFlushedWhenItIsHalfFullOrHasNoGap() {
     useSmallestLog();
     resize(32 * MIB);
-    var _ = device.read(0, 32 * MIB); // The log grows to the size of this request.
-    device.write(0, 15 * MIB, 1);
+    device.write(0, 15 * MIB / 16, 1);
     device.run(100);
     assertThat(nodes.flushes).isZero();
-    device.write(15 * MIB, MIB, 1);
+    device.write(15 * MIB / 16, MIB / 16, 1);
     device.run(100);
     assertThat(nodes.flushes).isOne();
 
+    var _ = device.read(0, 32 * MIB); // The log grows to the size of this request.
     device.write(0, 5 * MIB, 2);
     assertThat(device.read(0, 32 * MIB)[0]).isEqualTo((byte) 2);
   }

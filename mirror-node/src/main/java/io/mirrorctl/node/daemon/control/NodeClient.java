@@ -74,6 +74,15 @@ public final class NodeClient {
     }
   }
 
+  /** The cause of the refusal of a node that does not know {@link #RELEASE_PROBE}. */
+  private static final class UnknownProbeException extends IOException {
+    private static final long serialVersionUID = 1L;
+
+    UnknownProbeException(String reply) {
+      super(reply);
+    }
+  }
+
   /** A receiver of a request's progress reports. */
   @FunctionalInterface
   public interface Progress<P> {
@@ -194,8 +203,8 @@ public final class NodeClient {
     try {
       var _ = new NodeClient(socket).call(RELEASE_PROBE);
     } catch (IOException e) {
-      if (unsupportedRelease().equals(e.getMessage())) {
-        throw new CommandException(ExitCode.FAILED, unsupportedRelease(), e);
+      if (e instanceof CommandException refusal && e.getCause() instanceof UnknownProbeException) {
+        throw refusal;
       }
     }
   }
@@ -272,17 +281,16 @@ public final class NodeClient {
     }
     if (request.equals(RELEASE_PROBE)) {
       // Callers take the status USAGE for a node of release 0.6.
-      return new CommandException(ExitCode.FAILED, unsupportedRelease());
+      return new CommandException(
+          ExitCode.FAILED,
+          "the node at %s runs release 0.5 or older, which this release does not support; upgrade to 0.6 first, or stop all old services and start the new ones"
+              .formatted(socket),
+          new UnknownProbeException(failed.message()));
     }
     checkRelease();
     return new CommandException(
         code,
         "the node at %s runs an older release, which does not support this request; restart the node with the current release"
             .formatted(socket));
-  }
-
-  private String unsupportedRelease() {
-    return "the node at %s runs release 0.5 or older, which this release does not support; upgrade to 0.6 first, or stop all old services and start the new ones"
-        .formatted(socket);
   }
 }
