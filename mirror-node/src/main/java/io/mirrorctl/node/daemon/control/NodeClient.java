@@ -26,8 +26,8 @@ import tools.jackson.databind.JsonNode;
 
 /** The client side of the control socket, which sends requests to a node. */
 public final class NodeClient {
-  /** A request that release 0.6 has introduced. */
-  private static final NodeRequest<?> RELEASE_PROBE = new NodeRequest.Schedules();
+  /** A request that release 0.6 has introduced, and that waits for no disk. */
+  private static final NodeRequest<?> RELEASE_PROBE = new NodeRequest.MountedFileSystems();
 
   private final Path socket;
   private final Observer observer;

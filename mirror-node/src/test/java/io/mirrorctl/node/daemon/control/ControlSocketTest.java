@@ -319,7 +319,7 @@ class ControlSocketTest {
       boolean isRelease06, ExitCode code, String text) throws Exception {
     ControlServer.Service older =
         (request, _) -> {
-          if (isRelease06 && request instanceof NodeRequest.Schedules) {
+          if (isRelease06 && request instanceof NodeRequest.MountedFileSystems) {
             return List.of();
           }
           throw new CommandException(ExitCode.USAGE, ControlConnection.UNKNOWN_REQUEST_PREFIX);
