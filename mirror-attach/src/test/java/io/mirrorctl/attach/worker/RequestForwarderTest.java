@@ -367,18 +367,27 @@ class RequestForwarderTest {
   }
 
   @Test
-  void theLogIsFlushedWhenItIsHalfFullOrHasNoGap() {
+  void theLogIsFlushedWhenItIsHalfFull() {
     useSmallestLog();
-    resize(32 * MIB);
+    resize(MIB);
     device.write(0, 15 * MIB / 16, 1);
     device.run(100);
     assertThat(nodes.flushes).isZero();
     device.write(15 * MIB / 16, MIB / 16, 1);
     device.run(100);
     assertThat(nodes.flushes).isOne();
+  }
 
-    var _ = device.read(0, 32 * MIB); // The log grows to the size of this request.
-    device.write(0, 5 * MIB, 2);
-    assertThat(device.read(0, 32 * MIB)[0]).isEqualTo((byte) 2);
+  @Test
+  void theLogIsFlushedWhenItHasNoGap() {
+    useSmallestLog();
+    device.worker.idleStepNanos = 0; // A review of the capacity would flush the log too.
+    resize(8 * MIB);
+    var _ = device.read(0, 8 * MIB); // The log grows to the size of this request.
+    device.write(0, 3 * MIB, 2);
+    assertThat(nodes.flushes).isZero();
+
+    assertThat(device.read(0, 8 * MIB)[0]).isEqualTo((byte) 2);
+    assertThat(nodes.flushes).isOne();
   }
 }
