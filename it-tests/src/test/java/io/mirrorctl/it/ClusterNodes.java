@@ -90,10 +90,14 @@ final class ClusterNodes implements AutoCloseable {
    * status shortly before clients can connect to it.
    */
   static void awaitExport(NodeProcess node) {
+    awaitExport(node, "m");
+  }
+
+  static void awaitExport(NodeProcess node, String array) {
     eventually(
         "clients are let in",
         () -> {
-          connect(node).close();
+          connect(node, array).close();
           return true;
         });
   }

@@ -24,6 +24,11 @@ public final class SetupInDirectory {
 
   /** Takes the host's root directory, whose name is that of the host, and the command line. */
   public static void main(String[] arguments) throws ReflectiveOperationException {
+    System.exit(run(arguments));
+  }
+
+  /** Works like {@link #main} in this process, and returns the exit status. */
+  public static int run(String... arguments) throws ReflectiveOperationException {
     Path root = Path.of(arguments[0]);
     var network = new Network(root.getFileName().toString());
     // A lambda would fit only one release, because the interface for running programs has changed.
@@ -36,10 +41,9 @@ public final class SetupInDirectory {
                     ? InvocationHandler.invokeDefault(proxy, method, call)
                     : systemctl((List<?>) call[0]));
     HostSystem host = HostSystem.class.getConstructor(Path.class, type).newInstance(root, programs);
-    System.exit(
-        Mirrorctl.commandLineFor("detach")
-            .addSubcommand(new SetupCommand(host, network))
-            .execute(Arrays.copyOfRange(arguments, 1, arguments.length)));
+    return Mirrorctl.commandLineFor("detach")
+        .addSubcommand(new SetupCommand(host, network))
+        .execute(Arrays.copyOfRange(arguments, 1, arguments.length));
   }
 
   /** Simulates a host on which no service is running yet. */
