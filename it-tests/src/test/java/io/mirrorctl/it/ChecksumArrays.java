@@ -90,24 +90,4 @@ final class ChecksumArrays {
   static ScrubResult checkAndRepair(NodeProcess node) throws IOException, InterruptedException {
     return ClusterNodes.ask(node, NodeRequest.Scrub.checking("m").withMend(true));
   }
-
-  /**
-   * Asserts that, after another program has filled the first MiB, the checksums are invalid, report
-   * no errors, and are recomputed from that program's data.
-   */
-  static void assertRecomputed(Path directory, List<Path> disks, char letter) throws Exception {
-    assertThat(MemberFiles.mirrorctl("examine", disks.get(0)).run().out())
-        .contains("Data Checksums : invalid");
-    try (NodeProcess node = startStandalone(directory, "after", disks)) {
-      assertFilledWith(node, 0, letter);
-      assertThat(awaitChecksums(node).notices())
-          .anyMatch(n -> n.contains("checksums are being recomputed"));
-      assertThat(checkAndRepair(node).mismatches()).isEmpty();
-      assertThat(ClusterNodes.detail(node).checksums().orElseThrow().unresolvedBlocks()).isZero();
-
-      MemberFiles.corrupt(disks.get(0), 0);
-      assertThat(checkAndRepair(node).mendedBytes()).isEqualTo(4096);
-      assertFilledWith(node, 0, letter);
-    }
-  }
 }

@@ -31,17 +31,13 @@ class DegradedBootIT {
       return home.resolve("state");
     }
 
-    NodeProcess boot(List<String> program, String... more) throws IOException {
+    NodeProcess boot(String... more) throws IOException {
       List<String> command = new ArrayList<>(List.of("env", "XDG_STATE_HOME=" + state()));
-      command.addAll(program);
+      command.addAll(Jvm.mirrorctl());
       command.addAll(List.of("node", "--name", "n", "--socket", home + "/sock"));
       command.addAll(List.of("--nbd", "unix:" + home + "/nbd"));
       command.addAll(List.of(more));
       return NodeProcess.ofCommand(home.resolve(System.nanoTime() + ".log"), command);
-    }
-
-    NodeProcess boot(String... more) throws IOException {
-      return boot(Jvm.mirrorctl(), more);
     }
 
     /** Boots the host for the first time, remembers the array, and fills it with the letter x. */
@@ -160,24 +156,10 @@ class DegradedBootIT {
     try (NodeProcess node = downgraded.install()) {
       assertThat(node.terminate()).isZero();
     }
-    Path untouched = unplug(downgraded.a());
-    List<String> released = ReleasedProgram.of(ReleasedProgram.FOURTH).command();
-    try (NodeProcess old = downgraded.boot(released)) {
-      // Under a new name, the array's entry among the last known disks does not change.
-      MemberFiles.mirrorctl(
-              "assemble",
-              "other",
-              downgraded.b(),
-              "--run",
-              "--force",
-              "--socket",
-              old.ready().socket())
-          .run();
-      assertThat(old.terminate()).isZero();
-      assertThat(old.log()).doesNotContain("cannot be read");
-    }
+    // Release 0.4 and earlier write this file without a line feed, and update no other record.
+    Path lastKnown = downgraded.state().resolve("mirrorctl/nodes/n.json");
+    Files.writeString(lastKnown, Files.readString(lastKnown).stripTrailing());
     Files.delete(downgraded.b());
-    Files.move(untouched, downgraded.a());
 
     Host full = host("full");
     try (MountedDirectory var = MountedDirectory.small(full.state())) {

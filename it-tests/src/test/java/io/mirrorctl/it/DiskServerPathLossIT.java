@@ -49,30 +49,15 @@ class DiskServerPathLossIT {
 
   @Test
   void theOtherNodeHasTheSessionTerminated() throws Exception {
-    assertThat(loseConnection(Jvm.mirrorctl(), Jvm.mirrorctl())).contains(DISCONNECTED_MESSAGE);
-  }
-
-  @Test
-  void aNodeOfAnEarlierReleaseHasNoSessionTerminated() throws Exception {
-    assertThat(loseConnection(Jvm.mirrorctl(), released())).doesNotContain(DISCONNECTED_MESSAGE);
-  }
-
-  @Test
-  void aServerOfAnEarlierReleaseTerminatesNoSession() throws Exception {
-    assertThat(loseConnection(released(), Jvm.mirrorctl())).doesNotContain(DISCONNECTED_MESSAGE);
-  }
-
-  private static List<String> released() throws IOException {
-    return ReleasedProgram.of(ReleasedProgram.SECOND).command();
+    assertThat(loseConnection()).contains(DISCONNECTED_MESSAGE);
   }
 
   /**
    * Breaks the node's connection, and verifies that the node leaves the array and rejoins it
    * without any disk being failed. Returns the node's output.
    */
-  private String loseConnection(List<String> serverProgram, List<String> otherProgram)
-      throws Exception {
-    cutWhileBothWrite(serverProgram, otherProgram);
+  private String loseConnection() throws Exception {
+    cutWhileBothWrite();
 
     eventually(
         "it is decided",
@@ -102,22 +87,18 @@ class DiskServerPathLossIT {
     }
   }
 
-  private void cutWhileBothWrite(List<String> serverProgram, List<String> otherProgram)
-      throws IOException {
+  private void cutWhileBothWrite() throws IOException {
     MemberFiles.createShared(32 << 20, directory.resolve("a"), directory.resolve("b"));
     EmbeddedZooKeeper zookeeper =
         closeAfterTest(SharedArrayNodes.zookeeper(directory.resolve("zk")));
-    // Earlier releases take part, so the disk has no TLS. They ignore the variable.
-    List<String> program =
-        Stream.concat(Stream.of("env", "MIRRORCTL_INSECURE=nbd"), serverProgram.stream()).toList();
     String server =
         closeAfterTest(
-                DiskServerProcess.startWith(
-                    program, directory.resolve("b"), "--nbd", "127.0.0.1:0"))
+                DiskServerProcess.start(
+                    directory.resolve("b"), "--nbd=127.0.0.1:0", "--insecure=nbd"))
             .field("nbd");
     proxy = closeAfterTest(new TcpProxy(server));
-    other = node(otherProgram, "n1", zookeeper, server);
-    loser = node(Jvm.mirrorctl(), "n2", zookeeper, proxy.connectString());
+    other = node("n1", zookeeper, server);
+    loser = node("n2", zookeeper, proxy.connectString());
     survivingWriter = closeAfterTest(SequenceNumberWriter.start(connect(other), 0));
     disconnectedWriter = closeAfterTest(SequenceNumberWriter.start(connect(loser), REGION_BYTES));
     eventually(
@@ -126,8 +107,7 @@ class DiskServerPathLossIT {
     proxy.cut();
   }
 
-  private NodeProcess node(
-      List<String> program, String name, EmbeddedZooKeeper zookeeper, String server) {
+  private NodeProcess node(String name, EmbeddedZooKeeper zookeeper, String server) {
     List<String> arguments =
         List.of(
             "node",
@@ -138,7 +118,7 @@ class DiskServerPathLossIT {
             "--socket=" + directory.resolve(name + ".sock"),
             "--nbd=unix:" + directory.resolve(name + ".nbd"),
             "--assemble=m=%s,nbd://%s/b".formatted(directory.resolve("a"), server));
-    List<String> command = Stream.concat(program.stream(), arguments.stream()).toList();
+    List<String> command = Stream.concat(Jvm.mirrorctl().stream(), arguments.stream()).toList();
     NodeProcess node =
         closeAfterTest(NodeProcess.ofCommand(directory.resolve(name + ".log"), command));
     awaitExport(node);

@@ -32,12 +32,10 @@ class EmptyVolumeIT {
 
   @TempDir Path directory;
 
-  private NodeProcess start(List<String> program) throws IOException {
-    Path config = directory.resolve("node.yaml");
+  private NodeProcess start() throws IOException {
+    Path config = directory.resolve("n1.yaml");
     if (!Files.exists(config)) {
-      var yaml =
-          new StringBuilder(
-              "name: h\nsocket: %1$s/s\nnbd: [\"unix:%1$s/nbd\"]\npools:\n".formatted(directory));
+      var yaml = new StringBuilder("pools:\n");
       for (String name : List.of("a", "b")) {
         Path files = Files.createDirectory(directory.resolve(name));
         UUID uuid =
@@ -46,9 +44,11 @@ class EmptyVolumeIT {
       }
       Files.writeString(config, yaml);
     }
-    List<String> command = new ArrayList<>(List.of("env", "XDG_STATE_HOME=" + directory));
-    command.addAll(program);
-    command.addAll(List.of("node", "--config=" + config));
+    List<String> command =
+        new ArrayList<>(List.of("env", "XDG_STATE_HOME=" + directory.resolve("state")));
+    command.addAll(Jvm.mirrorctl());
+    command.addAll(StoredData.nodeOptions(directory, "n1"));
+    command.add("--config=" + config);
     return NodeProcess.ofCommand(directory.resolve("log"), command);
   }
 
@@ -63,12 +63,12 @@ class EmptyVolumeIT {
   @Test
   void anEmptyVolumeIsAHoleAndCausesFewWrites() throws Exception {
     HostPrerequisites.requirePrograms("qemu-img");
-    try (NodeProcess node = start(Jvm.mirrorctl())) {
+    try (NodeProcess node = start()) {
       ClusterNodes.ask(node, VolumeChange.Create.of("m", 32 * GIB).withPools("a", "b"));
       ChecksumArrays.awaitChecksums(node);
 
       assertThat(writtenBytes(node)).as("all pages would take 66 MiB").isLessThan(16 << 20);
-      String uri = "nbd+unix:///m?socket=" + directory.resolve("nbd");
+      String uri = node.ready().uri("m");
       assertThat(Tool.of("qemu-img", "map", "-f", "raw", "--output=json", uri).run().out())
           .contains("\"zero\": true")
           .doesNotContain("\"zero\": false");
@@ -77,14 +77,9 @@ class EmptyVolumeIT {
 
   @Repetition(of = "anEmptyVolumeIsAHoleAndCausesFewWrites")
   @Test
-  void spaceThatIsAddedToAVolumeOfTheEarlierReleaseIsVerified() throws Exception {
-    List<String> old = ReleasedProgram.of(ReleasedProgram.FIFTH).command();
-    try (NodeProcess node = start(old)) {
-      ClusterNodes.ask(node, VolumeChange.Create.of("m", 2 * GIB).withPools("a", "b"));
-      ChecksumArrays.write(node, GIB, 'a');
-      assertThat(node.terminate()).as(node.log()).isZero();
-    }
-    try (NodeProcess node = start(Jvm.mirrorctl())) {
+  void spaceThatIsAddedToAVolumeOfAnEarlierReleaseIsVerified() throws Exception {
+    StoredData.unpack(5, "large", directory);
+    try (NodeProcess node = start()) {
       ChecksumArrays.assertFilledWith(node, GIB, 'a');
       MemberFiles.mirrorctl("grow", "m", "--size=4G", "--socket=" + node.ready().socket()).run();
       ChecksumArrays.awaitChecksums(node);
@@ -97,7 +92,7 @@ class EmptyVolumeIT {
             file -> MemberFileName.tryParse(file.getFileName().toString()).isPresent())) {
       MemberFiles.corrupt(members.iterator().next(), 3 * GIB);
     }
-    try (NodeProcess node = start(Jvm.mirrorctl())) {
+    try (NodeProcess node = start()) {
       ChecksumArrays.assertFilledWith(node, GIB, 'a');
       assertThat(ChecksumArrays.checkAndRepair(node).mendedBytes()).isEqualTo(4096);
       assertThat(ClusterNodes.detail(node).checksums().orElseThrow().unresolvedBlocks()).isZero();

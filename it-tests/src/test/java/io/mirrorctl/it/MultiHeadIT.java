@@ -132,7 +132,7 @@ class MultiHeadIT {
   void aHeadServesBesideOneOfAnEarlierRelease() throws IOException, InterruptedException {
     List<IscsiTargetMultipathMode> modes =
         List.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE, IscsiTargetMultipathMode.PROXY);
-    ReleasedProgram earlier = ReleasedProgram.of(ReleasedProgram.SECOND);
+    ReleasedProgram earlier = ReleasedProgram.of(ReleasedProgram.LATEST);
     try (MultiHeadFixture heads = MultiHeadFixture.start(directory, modes, earlier)) {
       for (MultiHeadFixture.Lun lun : heads.luns()) {
         try (MultipathDisk viaFirst = connect(heads.portals(0).subList(0, 1), lun, 1);

@@ -15,7 +15,6 @@ import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.nbd.client.NbdExportInfoQuery;
-import io.mirrorctl.tiers.RepetitionsAfter;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.channels.FileChannel;
@@ -56,9 +55,9 @@ class NeverWrittenIT {
     running.reversed().forEach(NodeProcess::close);
   }
 
-  private NodeProcess start(List<String> program, String name, String... more) {
+  private NodeProcess start(String name, String... more) {
     List<String> command = new ArrayList<>(List.of("env", "XDG_STATE_HOME=" + directory));
-    command.addAll(program);
+    command.addAll(Jvm.mirrorctl());
     command.addAll(List.of("node", "--name", name, "--assemble", MemberFiles.assemble("m", disks)));
     command.addAll(List.of("--socket", directory.resolve(name + ".sock").toString()));
     command.addAll(List.of("--nbd", "unix:" + directory.resolve(name + ".nbd")));
@@ -70,8 +69,8 @@ class NeverWrittenIT {
     return node;
   }
 
-  private NodeProcess join(List<String> program, String name, EmbeddedZooKeeper zookeeper) {
-    return start(program, name, "--cluster=c", "--zookeeper", zookeeper.connectString());
+  private NodeProcess join(String name, EmbeddedZooKeeper zookeeper) {
+    return start(name, "--cluster=c", "--zookeeper", zookeeper.connectString());
   }
 
   private static void terminate(NodeProcess node) throws Exception {
@@ -83,12 +82,6 @@ class NeverWrittenIT {
         NbdUri.parse(node.ready().uri("m")),
         NbdClientConfig.DEFAULT.withTimeouts(TestTimeout.AFTER, TestTimeout.AFTER),
         Env.system());
-  }
-
-  private static void write(NodeProcess node) throws IOException {
-    try (NbdDevice client = ClusterNodes.connect(node)) {
-      client.write(0, ByteBuffer.allocate(4096).put(0, (byte) 1), WriteOption.ONLY_DURABLE);
-    }
   }
 
   private Tool.Output mirrorctl(Object... arguments) {
@@ -125,8 +118,8 @@ class NeverWrittenIT {
     MemberFiles.mirrorctl("create", "m", disks.get(0), disks.get(1), "--cluster=c", "--checksums")
         .run();
     try (EmbeddedZooKeeper zookeeper = SharedArrayNodes.zookeeper(directory.resolve("zk"))) {
-      NodeProcess one = join(Jvm.mirrorctl(), "n1", zookeeper);
-      NodeProcess two = join(Jvm.mirrorctl(), "n2", zookeeper);
+      NodeProcess one = join("n1", zookeeper);
+      NodeProcess two = join("n2", zookeeper);
       ClusterNodes.awaitInSync(one);
       if (written) {
         try (NbdDevice client = ClusterNodes.connect(one)) {
@@ -149,7 +142,7 @@ class NeverWrittenIT {
     MemberFiles.mirrorctl(
             "create", "m", disks.get(0), disks.get(1), "--assume-clean", "--no-checksums")
         .run();
-    NodeProcess node = start(Jvm.mirrorctl(), "n1");
+    NodeProcess node = start("n1");
     try (NbdDevice client = ClusterNodes.connect(node)) {
       // The samples cover the start of an allocated range, but not its last byte.
       int length = 16 << 20;
@@ -157,42 +150,6 @@ class NeverWrittenIT {
           3L << 40, ByteBuffer.allocate(length).put(length - 1, (byte) 1), WriteOption.NONE);
     }
     assertMkfsExitsWith(4, node);
-  }
-
-  @Test
-  void aWriteByAnEarlierReleaseVoidsTheMark() throws Exception {
-    MemberFiles.create(16 << 20, disks.get(0), disks.get(1));
-    NodeProcess node = start(Jvm.mirrorctl(), "n1");
-    assertThat(isNeverWritten(node)).isTrue();
-    terminate(node);
-
-    node = start(ReleasedProgram.of(ReleasedProgram.FOURTH).command(), "n1");
-    assertThat(isNeverWritten(node)).isFalse();
-    write(node);
-    terminate(node);
-    assertThat(isNeverWritten(start(Jvm.mirrorctl(), "n1"))).isFalse();
-  }
-
-  /** A node that joins other nodes does not update the superblocks. */
-  @RepetitionsAfter(1)
-  @ParameterizedTest
-  @ValueSource(strings = {ReleasedProgram.FOURTH, ReleasedProgram.FIRST})
-  void aNodeOfAnEarlierReleaseVoidsTheMarkWhenItJoins(String release) throws Exception {
-    List<String> old = ReleasedProgram.of(release).command();
-    MemberFiles.createShared(16 << 20, disks.get(0), disks.get(1));
-    try (EmbeddedZooKeeper zookeeper = SharedArrayNodes.zookeeper(directory.resolve("zk"))) {
-      NodeProcess current = join(Jvm.mirrorctl(), "n1", zookeeper);
-      assertThat(isNeverWritten(current)).isTrue();
-      NodeProcess earlier = join(old, "n2", zookeeper);
-      assertThat(isNeverWritten(current)).isFalse();
-      write(earlier);
-      terminate(earlier);
-      terminate(current);
-
-      current = join(Jvm.mirrorctl(), "n1", zookeeper);
-      assertThat(isNeverWritten(current)).isFalse();
-      terminate(current);
-    }
   }
 
   @Tag("nightly")

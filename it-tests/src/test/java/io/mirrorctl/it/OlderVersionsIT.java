@@ -32,14 +32,15 @@ import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.json.JsonMapper;
 
 /**
- * Tests what {@code status} shows during an upgrade from release 0.4. Each host is an installation
- * in a directory of its own.
+ * Tests what {@code status} shows during an upgrade from the latest release. Each host is an
+ * installation in a directory of its own.
  */
 @Tag("slow")
 @Timeout(value = 4 * TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class OlderVersionsIT {
-  private static final String EARLIER = "0.5.0+20260101000000.gaaaaaaaaaaaa";
-  private static final String LATER = "0.5.0+20260202000000.gbbbbbbbbbbbb";
+  private static final String RELEASED = "0.6.0+20251201000000.g999999999999";
+  private static final String EARLIER = "0.6.0+20260101000000.gaaaaaaaaaaaa";
+  private static final String LATER = "0.6.0+20260202000000.gbbbbbbbbbbbb";
   private static final String WITNESS = "127.0.0.2";
 
   @TempDir Path directory;
@@ -47,9 +48,9 @@ class OlderVersionsIT {
 
   @Test
   void statusShowsTheOlderServicesOfEveryHost() throws Exception {
-    String released = ReleasedProgram.of(ReleasedProgram.FOURTH).classPath();
-    install("h1", released, "");
-    install("witness", released, "");
+    String released = ReleasedProgram.of(ReleasedProgram.LATEST).classPath();
+    install("h1", released, RELEASED);
+    install("witness", released, RELEASED);
     install("h2", Jvm.classPath(), LATER);
     Path a = directory.resolve("a");
     Path b = directory.resolve("b");
@@ -59,25 +60,26 @@ class OlderVersionsIT {
       Tool.of(command("h1", "create", "m", a, b, "--cluster=c", "--assume-clean")).run();
       try (NodeProcess h1 = node("h1", List.of(a, b));
           NodeProcess h2 = node("h2", List.of(a, b))) {
-        // The old node still understands the report that now contains the versions.
+        // The old node understands the report of the new one.
         await()
             .atMost(TestTimeout.AFTER)
             .until(() -> client(h1).call(new NodeRequest.Problems()).stale().isEmpty());
-        awaitOlder(h2, "127.0.0.2 zookeeper null", "h1 node null");
+        awaitOlder(h2, "127.0.0.2 zookeeper " + RELEASED, "h1 node " + RELEASED);
         JsonNode status = healthyStatus("h2", h2);
         assertThat(older(status))
-            .containsExactly("127.0.0.2 false zookeeper null", "h1 false node null");
+            .containsExactly("127.0.0.2 false zookeeper " + RELEASED, "h1 false node " + RELEASED);
         assertThat(status.get("build").asString()).isEqualTo(LATER);
 
         Tool.Output oldAnswer = run("h1", h1, "ok-to-stop");
         install("h1", Jvm.classPath(), EARLIER);
-        assertThat(older(healthyStatus("h1", h1))).containsExactly("h1 true node null");
+        assertThat(older(healthyStatus("h1", h1)))
+            .containsExactly("h1 true node " + RELEASED, "127.0.0.2 false zookeeper " + RELEASED);
         assertThat(json(run("h1", h1, "detail", "m")).get("members")).hasSize(2);
         assertThat(run("h1", h1, "ok-to-stop").status()).isEqualTo(oldAnswer.status());
 
         assertThat(h1.terminate()).isZero();
         h1.restart();
-        awaitOlder(h2, "127.0.0.2 zookeeper null", "h1 node " + EARLIER);
+        awaitOlder(h2, "127.0.0.2 zookeeper " + RELEASED, "h1 node " + EARLIER);
 
         install("witness", Jvm.classPath(), LATER);
         Tool query = Tool.of(command("witness", "status", "--socket", directory.resolve("none")));
@@ -196,12 +198,12 @@ class OlderVersionsIT {
     return command;
   }
 
-  /** Replaces a host's program as dpkg does. An empty build stands for release 0.4. */
+  /** Replaces a host's program as dpkg does. */
   private void install(String host, String classPath, String build) throws IOException {
     var manifest = new Manifest();
     Attributes main = manifest.getMainAttributes();
     main.put(Attributes.Name.MANIFEST_VERSION, "1.0");
-    main.put(Attributes.Name.IMPLEMENTATION_VERSION, build.isEmpty() ? "0.1.0-SNAPSHOT" : "0.5.0");
+    main.put(Attributes.Name.IMPLEMENTATION_VERSION, "0.6.0");
     main.put(
         Attributes.Name.CLASS_PATH,
         Arrays.stream(classPath.split(File.pathSeparator))
@@ -209,10 +211,8 @@ class OlderVersionsIT {
             .collect(joining(" ")));
     Path staged = Files.createDirectories(jar(host).getParent()).resolve("new");
     try (var out = new JarOutputStream(Files.newOutputStream(staged), manifest)) {
-      if (!build.isEmpty()) {
-        out.putNextEntry(new JarEntry("META-INF/mirrorctl-build"));
-        out.write((build + "\n").getBytes(UTF_8));
-      }
+      out.putNextEntry(new JarEntry("META-INF/mirrorctl-build"));
+      out.write((build + "\n").getBytes(UTF_8));
     }
     Files.move(staged, jar(host), ATOMIC_MOVE);
   }

@@ -25,6 +25,9 @@ final class ReleasedProgram {
   static final String FOURTH = "656317ae";
   static final String FIFTH = "6dba48819";
 
+  /** Release 0.6, the only one that runs beside this build. */
+  static final String LATEST = "9b34e656e";
+
   private static final Path CHECKOUT = Path.of("..").toAbsolutePath().normalize();
 
   private final Path directory;

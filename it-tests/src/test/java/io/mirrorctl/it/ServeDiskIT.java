@@ -316,10 +316,9 @@ class ServeDiskIT {
     }
   }
 
-  /** Nothing would re-add the disk in such a cluster, so a quick restart must not fail it. */
   @Test
-  void restartsBesideAnEarlierReleaseFailNoDisk() throws Exception {
-    ReleasedProgram released = ReleasedProgram.of(ReleasedProgram.THIRD);
+  void nodesAndServersOfBothReleasesSurviveRestarts() throws Exception {
+    ReleasedProgram released = ReleasedProgram.of(ReleasedProgram.LATEST);
     List<Path> files =
         MemberFiles.createShared(DISK_BYTES, directory.resolve("a"), directory.resolve("b"));
     disks.add(DiskServerProcess.start(files.getFirst()));
@@ -333,8 +332,9 @@ class ServeDiskIT {
             "--zookeeper=" + node.ready().fields().get("zookeeper"),
             "--zookeeper-user=" + directory.resolve("zk/mirrorctl-zookeeper.user"),
             "--socket=" + directory.resolve("old.sock"),
+            "--nbd=unix:" + directory.resolve("old.nbd"),
             "--assemble=m=%s,%s".formatted(disks.getFirst().url(), disks.getLast().url()));
-    try (var _ = NodeProcess.ofCommand(directory.resolve("old.log"), command);
+    try (var old = NodeProcess.ofCommand(directory.resolve("old.log"), command);
         SequenceNumberWriter writer = SequenceNumberWriter.start(connect(node), 0)) {
       eventually("it writes", () -> writer.count() > MIN_WRITES);
       for (int i = 0; i < disks.size(); i++) {
@@ -346,9 +346,14 @@ class ServeDiskIT {
                 i == 0 ? released.command() : Jvm.mirrorctl(), files.get(i)));
         long before = writer.count();
         eventually("it writes again", () -> writer.count() > before + MIN_WRITES);
-        assertThat(states(node)).containsOnly("in-sync");
+        for (NodeProcess one : List.of(node, old)) {
+          eventually("the re-add", () -> states(one).equals(List.of("in-sync", "in-sync")));
+        }
       }
       assertThat(writer.stop()).isEmpty();
+      try (NbdDevice reader = connect(old)) {
+        writer.check(reader);
+      }
     }
   }
 }

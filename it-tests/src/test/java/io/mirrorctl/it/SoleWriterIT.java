@@ -1,7 +1,6 @@
 package io.mirrorctl.it;
 
 import static io.mirrorctl.it.ChecksumArrays.MIB;
-import static io.mirrorctl.it.ChecksumArrays.assertFilledWith;
 import static io.mirrorctl.it.ChecksumArrays.awaitChecksums;
 import static io.mirrorctl.it.ChecksumArrays.checkAndRepair;
 import static io.mirrorctl.it.ClusterNodes.awaitExport;
@@ -67,15 +66,15 @@ class SoleWriterIT {
     remote = serve(b, "127.0.0.2");
   }
 
-  /** Starts a server without TLS, which a node of an earlier release uses too. */
+  /** Starts a server without TLS. */
   private DiskServerProcess serve(Path disk, String host) {
     return closeAfterTest(
         DiskServerProcess.start(
             disk, "--nbd=" + host + ":0", "--insecure=nbd", "--http=127.0.0.1:0"));
   }
 
-  private NodeProcess startNode(List<String> program, String name) {
-    List<String> command = new ArrayList<>(program);
+  private NodeProcess startNode(String name) {
+    List<String> command = new ArrayList<>(Jvm.mirrorctl());
     command.addAll(
         List.of(
             "node",
@@ -139,9 +138,9 @@ class SoleWriterIT {
   @Test
   void readsStayOnTheHostAndWritesAreNotReadBack() throws Exception {
     startServers("264M");
-    NodeProcess idle = startNode(Jvm.mirrorctl(), "n1");
+    NodeProcess idle = startNode("n1");
     var _ = awaitChecksums(idle);
-    NodeProcess node = startNode(Jvm.mirrorctl(), "n2");
+    NodeProcess node = startNode("n2");
     byte[] pattern = new byte[MIB];
     long readBack;
     try (NbdDevice client = connect(node)) {
@@ -171,35 +170,5 @@ class SoleWriterIT {
       assertLocalReads(moved, pattern, 0);
     }
     assertThat(checkAndRepair(idle).mismatches()).isEmpty();
-  }
-
-  @Test
-  void aNodeOfAnEarlierReleaseJoinsAndWritesImmediately() throws Exception {
-    List<String> released = ReleasedProgram.of(ReleasedProgram.FOURTH).command();
-    startServers("16M");
-    assertThat(startNode(released, "n2").terminate()).isZero(); // This selects CRC-32C checksums.
-    NodeProcess node = startNode(Jvm.mirrorctl(), "n1");
-    var _ = awaitChecksums(node);
-    try (NbdDevice client = connect(node)) {
-      awaitLocalReads(node, client);
-      ChecksumArrays.write(node, 0, 'a');
-
-      NodeProcess old = startNode(released, "n2");
-      assertThat(isSoleWriter(node)).isFalse();
-      ChecksumArrays.write(old, 0, 'b');
-
-      assertFilledWith(node, 0, 'b');
-      assertThat(ClusterNodes.slots(old)).containsExactly("n1 active", "n2 active");
-      assertThat(checkAndRepair(node).mismatches()).isEmpty();
-      assertFilledWith(node, 0, 'b');
-      assertThat(isSoleWriter(node)).isFalse();
-      assertThat(old.terminate()).as(old.log()).isZero();
-      eventually(
-          "the node is the sole writer again",
-          () -> {
-            assertFilledWith(node, 0, 'b');
-            return isSoleWriter(node);
-          });
-    }
   }
 }

@@ -18,10 +18,7 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 import tools.jackson.databind.json.JsonMapper;
 
-/**
- * Tests replacements and deletions beside a host of release 0.5, which knows no departures, removal
- * tickets, deletion queries or charges of snapshots.
- */
+/** Tests snapshots, replacements and deletions beside a host of the latest release. */
 @Tag("slow")
 @Timeout(value = 2 * TestTimeout.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class VolumesBesideEarlierHostIT {
@@ -32,9 +29,9 @@ class VolumesBesideEarlierHostIT {
     HostPrerequisites.requireRoot();
     try (var cluster = new PoolHosts(directory)) {
       Host current = cluster.add("h1");
-      Host old = cluster.add("h2", ReleasedProgram.of(ReleasedProgram.FIFTH).command());
+      Host old = cluster.add("h2", ReleasedProgram.of(ReleasedProgram.LATEST).command());
       create(old, 'a');
-      assertOnlyTheCurrentPoolMeasuresASnapshot(current, old);
+      assertBothPoolsKeepSnapshots(current, old);
       Host third = cluster.add("h3");
 
       old.kill();
@@ -70,21 +67,20 @@ class VolumesBesideEarlierHostIT {
     }
   }
 
-  private static void assertOnlyTheCurrentPoolMeasuresASnapshot(Host current, Host old)
-      throws IOException {
+  private static void assertBothPoolsKeepSnapshots(Host current, Host old) throws IOException {
     old.mirrorctl("snapshot", "m@s").run();
     var copies =
         JsonMapper.shared()
             .readTree(current.mirrorctl("detail", "m@s", "--json").run().out())
             .path("copies");
     assertThat(copies.path(0).path("addedBytes").asLong()).isBetween(4096L, 2L << 20);
-    assertThat(copies.path(1).path("addedBytes").isNull()).isTrue();
-    // The earlier server reports no changes, so the check reads the second snapshot again.
+    assertThat(copies.path(1).path("addedBytes").asLong()).isBetween(4096L, 2L << 20);
     current.mirrorctl("snapshot", "m@t").run();
     var checked =
         JsonMapper.shared().readTree(current.mirrorctl("check", "m", "--json").run().out());
     assertThat(checked.findValuesAsString("result")).hasSize(4).containsOnly("intact");
-    assertThat(checked.at("/snapshots/1/checkedBytes").asLong()).isPositive();
+    // Both servers report that nothing has changed since the first snapshot.
+    assertThat(checked.at("/snapshots/1/checkedBytes").asLong(-1)).isZero();
     // The command of each release reads the node of the other.
     new Host(current.program(), old.node(), old.server()).mirrorctl("status").run();
     new Host(old.program(), current.node(), current.server()).mirrorctl("status").run();
