@@ -1,8 +1,8 @@
 # shellcheck shell=bash disable=SC2154  # try-cluster defines the variables.
-# upgrade-volumes OLD.deb: three hosts are set up with release 0.5, with TLS and two volumes that have a snapshot each.
+# upgrade-volumes OLD.deb: three hosts are set up with release 0.6, with TLS and two volumes that have a snapshot each.
 # "vol" holds the PostgreSQL of the scenario "failover", and h3 writes to "files". While both are being written, the hosts
-# upgrade all at once, which converts the checksums. Both volumes then return to their old snapshots. Finally, the rollback
-# of the database is undone, and a standby whose supervisor still runs 0.5 takes over.
+# upgrade all at once. Both volumes then return to their old snapshots. Finally, the rollback of the database is undone, and
+# a standby whose supervisor still runs 0.6 takes over.
 
 # shellcheck source=packaging/scenarios/upgrade-cluster.sh
 source "$here/scenarios/upgrade-cluster.sh"
@@ -10,14 +10,14 @@ source "$here/scenarios/upgrade-cluster.sh"
 source "$here/scenarios/backups.sh"
 
 # shellcheck disable=SC2034  # test-hosts.sh reads this.
-disk_size=4G # Release 0.5 counts each snapshot with its full size.
+disk_size=4G # The pools hold two volumes and their snapshots.
 
 hash_old_snapshots() {
   on h2 'set -o pipefail; mirrorctl export vol@old - | md5sum; mirrorctl export files@old - | md5sum'
 }
 
 take_old_snapshots() {
-  step "release 0.5 takes snapshots under both writers"
+  step "release 0.6 takes snapshots under both writers"
   record old
   on h1 'mirrorctl snapshot vol@old'
   on h3 'cp acknowledged acknowledged.old; mirrorctl snapshot files@old; touch /srv/files/later'
@@ -51,7 +51,7 @@ check_indexes() {
   on "$(holder)" 'cd /; runuser -u postgres -- /usr/lib/postgresql/*/bin/pg_amcheck --install-missing --heapallindexed app'
 }
 
-upgrade_and_convert() {
+upgrade_under_writers() {
   local host before old_server
   before=$(attachment_identities) old_server=$(server)
   install_package
@@ -64,10 +64,6 @@ upgrade_and_convert() {
   await_standbys
   check_ledger
 
-  for host in h1 h2; do
-    await "the conversion of the checksums on $host" on $host \
-      "mirrorctl examine --json /var/lib/mirrorctl-pools/sdb/{vol,files}.* | jq -e 'all(.[]; .checksums.kind == \"combined\")'"
-  done
   check_checksum_kind combined
   await_writes
   [[ $(attachment_identities) == "$before" && $(server) == "$old_server" ]] || fail "a mount or a service was restarted"
@@ -79,7 +75,7 @@ upgrade_and_convert() {
 
 roll_back_to_old_snapshots() {
   local undo
-  step "both volumes return to the snapshots of release 0.5"
+  step "both volumes return to the snapshots of release 0.6"
   on h3 'test -e /srv/files/later; mirrorctl rollback files@old --force; mountpoint /srv/files; test ! -e /srv/files/later'
   check_files acknowledged.old
   pause_client
@@ -104,7 +100,7 @@ upgrade_volumes() {
   await_standbys
   start_writer /srv/files
   take_old_snapshots
-  upgrade_and_convert
+  upgrade_under_writers
   roll_back_to_old_snapshots
   await_standbys
   lose_holder
