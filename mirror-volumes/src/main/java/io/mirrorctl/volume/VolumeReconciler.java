@@ -346,7 +346,7 @@ public final class VolumeReconciler {
   private boolean hasLeftWithItsPool(Trash entry, VolumeRecord record) {
     return !TrashCollector.isUnconditional(entry.reason())
         && context.host().isReplaced(entry.file().pool())
-        && !entry.file().isVacancy()
+        && !entry.file().marksVacancy()
         && context.isMaintainer(record.uuid())
         && (entry.reason() == Reason.KEPT
             || context

@@ -26,6 +26,8 @@ import java.util.stream.Stream;
  * files and expands their variables.
  */
 record ServerCheck(HostSystem host, List<NodeUnit> nodes, Consumer<String> notes) {
+  private static final String OPT_OUT_OPTION = "--insecure ";
+
   /** A file replaces {@code systemd-run --pipe}, which needs D-Bus. */
   private static final String OUTPUT = "/run/mirrorctl-upgrade.check";
 
@@ -156,7 +158,7 @@ record ServerCheck(HostSystem host, List<NodeUnit> nodes, Consumer<String> notes
   /** The check runs in another process, whose refusals name the option that overrides them. */
   private static Optional<Insecure> missingOptOut(String reason) {
     return Stream.of(Insecure.values())
-        .filter(protocol -> reason.contains("--insecure " + protocol))
+        .filter(protocol -> reason.contains(OPT_OUT_OPTION + protocol))
         .findFirst();
   }
 

@@ -72,6 +72,8 @@ class WireTextsTest {
               "attach.worker.ArrayUuidVerifier",
               "UUID_TEXT",
               "UUID ([0-9a-f]{8}(:[0-9a-f]{8}){3})"),
+          new WireText("nbd.server.NbdExports", "FENCED_DISK", "disk "),
+          new WireText("cli.upgrade.ServerCheck", "OPT_OUT_OPTION", "--insecure "),
           new WireText("attach.AttachmentProcessLauncher", "ERROR_PREFIX", "mirrorctl: "),
           new WireText("attach.BlockDeviceAttachment", "WAITING_MESSAGE", "waits for a node"));
 

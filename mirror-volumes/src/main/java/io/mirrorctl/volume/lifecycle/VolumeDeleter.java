@@ -71,7 +71,7 @@ public final class VolumeDeleter {
     // A name that a rename may still give to a file comes after the name that the file has now.
     Stream<VolumeFile> earlierNames =
         record.files().stream()
-            .filter(copy -> !copy.file().isVacancy())
+            .filter(copy -> !copy.file().marksVacancy())
             .flatMap(copy ->
                 record.state() == State.CREATING
                     ? Stream.of(copy.file().asTemporary())

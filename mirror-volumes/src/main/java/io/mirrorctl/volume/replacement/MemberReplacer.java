@@ -469,7 +469,7 @@ public final class MemberReplacer {
     VolumeRecord record = ownership.record();
     VolumeFile file = context.newFile(record.name(), record.uuid(), pool.pool().uuid());
     Copy copy = Copy.of(file).withReplaces(old);
-    Optional<Copy> vacancy = old.filter(VolumeFile::isVacancy).map(Copy::of);
+    Optional<Copy> vacancy = old.filter(VolumeFile::marksVacancy).map(Copy::of);
     var _ = ownership.change(current, now -> vacancy.map(now::plus).orElse(now).plus(copy));
     return copy;
   }
@@ -502,7 +502,7 @@ public final class MemberReplacer {
     PoolListings pools = context.pools().cached();
     LOG.log(
         Level.INFO,
-        copy.replaces().orElseThrow().isVacancy()
+        copy.replaces().orElseThrow().marksVacancy()
             ? "{0}: the missing copy is being added in {2}"
             : "{0}: the copy in {1} is being replaced with a new one in {2}",
         ownership.record().name(),

@@ -106,7 +106,7 @@ public record ReplacementRules(
   /** Returns whether a lost copy cannot return, because its pool has been replaced. */
   private boolean isGone(Copy copy) {
     VolumeFile file = copy.file();
-    return !file.isVacancy()
+    return !file.marksVacancy()
         && !members.isInUse(file)
         && !members.isSpare(file)
         && isReplaced.test(file.pool());
@@ -198,7 +198,7 @@ public record ReplacementRules(
 
   private boolean lacksCause(VolumeFile file) {
     DiskFailureCause cause = members.cause(file).orElse(DiskFailureCause.UNKNOWN);
-    return !file.isVacancy()
+    return !file.marksVacancy()
         && !members.isInUse(file)
         && !members.isSpare(file)
         && (cause == DiskFailureCause.UNKNOWN || cause == DiskFailureCause.REPLACED);
@@ -236,7 +236,7 @@ public record ReplacementRules(
 
   /** Returns whether the failure of a copy is of a kind that allows an automatic replacement. */
   boolean isReplaceable(Copy copy) {
-    if (copy.file().isVacancy() || isGone(copy)) {
+    if (copy.file().marksVacancy() || isGone(copy)) {
       return true;
     }
     return !isExcluded(copy)
@@ -255,7 +255,7 @@ public record ReplacementRules(
     if (!isReplaceable(copy)) {
       return Optional.empty();
     }
-    if (copy.file().isVacancy() || isGone(copy) || drainedPools.contains(copy.file().pool())) {
+    if (copy.file().marksVacancy() || isGone(copy) || drainedPools.contains(copy.file().pool())) {
       return Optional.of(Duration.ZERO);
     }
     boolean isDefective = members.cause(copy.file()).orElseThrow() == DiskFailureCause.DISK_ERROR;

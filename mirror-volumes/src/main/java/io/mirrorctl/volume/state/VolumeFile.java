@@ -10,8 +10,9 @@ import java.util.UUID;
  *
  * @param name the text of a {@link MemberFileName}
  */
+// Jackson stores this record, and would store a public method named isX or getX as a further key.
 public record VolumeFile(UUID pool, String name) {
-  /** The pool of a {@linkplain #isVacancy vacancy}. */
+  /** The pool of a {@linkplain #marksVacancy vacancy}. */
   public static final UUID NO_POOL = new UUID(0, 0);
 
   public VolumeFile {
@@ -32,7 +33,7 @@ public record VolumeFile(UUID pool, String name) {
    * was created, or that was discarded without a successor. Such a file never exists, and is
    * replaced like a lost one.
    */
-  public boolean isVacancy() {
+  public boolean marksVacancy() {
     return pool.equals(NO_POOL);
   }
 

@@ -128,7 +128,7 @@ public record VolumeRecord(
 
   /** Returns the member files, without the placeholders. */
   public List<VolumeFile> memberFiles() {
-    return files.stream().map(Copy::file).filter(file -> !file.isVacancy()).toList();
+    return files.stream().map(Copy::file).filter(file -> !file.marksVacancy()).toList();
   }
 
   /** Returns the files that the record lists, in any role and under any of their names. */
@@ -143,7 +143,7 @@ public record VolumeRecord(
   private static Stream<VolumeFile> referenced(List<Copy> files, List<Trash> trash) {
     return Stream.concat(
         files.stream()
-            .filter(copy -> !copy.file().isVacancy())
+            .filter(copy -> !copy.file().marksVacancy())
             .flatMap(copy -> Stream.concat(Stream.of(copy.file()), copy.formerFile().stream())),
         trash.stream().map(Trash::file));
   }
@@ -204,7 +204,7 @@ public record VolumeRecord(
 
   /** Moves a file to the trash, or changes the reason why it is there. */
   public VolumeRecord withTrash(VolumeFile file, Reason reason) {
-    if (file.isVacancy()) {
+    if (file.marksVacancy()) {
       return without(file);
     }
     // The former name is removed first, so that a concurrent rename cannot escape both removals.
