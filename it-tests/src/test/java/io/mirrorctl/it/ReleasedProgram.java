@@ -19,12 +19,6 @@ import java.util.stream.Stream;
 
 /** An earlier release of the program, compiled from the history of this checkout. */
 final class ReleasedProgram {
-  static final String FIRST = "ad562be";
-  static final String SECOND = "4555285a";
-  static final String THIRD = "b1511707";
-  static final String FOURTH = "656317ae";
-  static final String FIFTH = "6dba48819";
-
   /** Release 0.6, the only one that runs beside this build. */
   static final String LATEST = "9b34e656e";
 
@@ -102,25 +96,21 @@ final class ReleasedProgram {
   }
 
   /**
-   * Writes a class data archive with the release's own training run, which the first release lacks.
-   * Java archives only classes from jars.
+   * Writes a class data archive with the release's own training run. Java archives only classes
+   * from jars.
    */
   private void archiveClasses() throws IOException {
     Path jar = Path.of(System.getProperty("java.home"), "bin", "jar");
     Tool.of(jar, "--create", "--no-compress", "--file", jar(), "-C", classes(), ".").run();
-    for (String main :
-        List.of("io.mirrorctl.cli.Rehearsal", "io.mirrorctl.cli.ClassArchiveTrainingRun")) {
-      if (Files.exists(classes().resolve(main.replace('.', '/') + ".class"))) {
-        Path scratch = Files.createTempDirectory("training");
-        try {
-          String dump = "-XX:ArchiveClassesAtExit=" + archive();
-          Tool.of(Jvm.java(dump, "-cp", classPath(), main, scratch.toString()))
-              .environment("XDG_STATE_HOME", scratch)
-              .run();
-        } finally {
-          MoreFiles.deleteRecursively(scratch);
-        }
-      }
+    Path scratch = Files.createTempDirectory("training");
+    try {
+      String dump = "-XX:ArchiveClassesAtExit=" + archive();
+      String main = "io.mirrorctl.cli.ClassArchiveTrainingRun";
+      Tool.of(Jvm.java(dump, "-cp", classPath(), main, scratch.toString()))
+          .environment("XDG_STATE_HOME", scratch)
+          .run();
+    } finally {
+      MoreFiles.deleteRecursively(scratch);
     }
   }
 
@@ -165,9 +155,7 @@ final class ReleasedProgram {
   /** Returns the command line that runs the release. */
   List<String> command(Object... arguments) {
     var command = new ArrayList<>(Jvm.java("-cp", classPath(), "io.mirrorctl.cli.Main"));
-    if (Files.exists(archive())) {
-      command.add(1, "-XX:SharedArchiveFile=" + archive());
-    }
+    command.add(1, "-XX:SharedArchiveFile=" + archive());
     Arrays.stream(arguments).map(Object::toString).forEach(command::add);
     return command;
   }
