@@ -1,7 +1,11 @@
 package io.mirrorctl.dlm.member;
 
 import io.mirrorctl.core.env.ClusterFeature;
+import io.mirrorctl.dlm.member.ClusterViewStore.Attempt;
+import io.mirrorctl.dlm.member.ClusterViewStore.Outcome;
+import io.mirrorctl.dlm.store.StoreOp;
 import java.util.HashSet;
+import java.util.List;
 import java.util.Set;
 
 /**
@@ -46,13 +50,38 @@ final class OldReleaseRefusal {
                 .formatted(other));
         return;
       }
-      var _ =
-          member
-              .operations()
-              .markEjected(
-                  other,
-                  "release 0.5 or older cannot run beside the release of node %d; upgrade this node"
-                      .formatted(self.node()));
+      eject(self, other, peers.record(other).orElseThrow());
     }
+  }
+
+  /**
+   * A node that is still joining has started no array, so it counts as fenced. Otherwise, a fence
+   * agent would power its host off. One commit does both, so that no running node counts as fenced.
+   */
+  private void eject(Incarnation self, Incarnation old, NodeMembershipRecord record) {
+    String why =
+        "release 0.5 or older cannot run beside the release of node %d; upgrade this node"
+            .formatted(self.node());
+    StoreOp ejection =
+        new StoreOp.Put(MembershipZnodes.node(old), record.withEjectionReason(why).encode(), 0);
+    member
+        .loop()
+        .whenComplete(
+            member.attemptViewChange(now ->
+                isJoining(now, old)
+                    ? new Attempt<>(
+                        ClusterViewTransitionRules.confirmFence(now, old), List.of(ejection), true)
+                    : new Attempt<>(now, false)),
+            outcome -> {
+              if (outcome instanceof Outcome.Done<Boolean>(var isEjected) && !isEjected) {
+                var _ = member.operations().markEjected(old, why);
+              }
+            });
+  }
+
+  private static boolean isJoining(ClusterView view, Incarnation id) {
+    return view.member(id)
+        .filter(one -> one.state() == MembershipViewEntry.State.JOINING)
+        .isPresent();
   }
 }

@@ -11,6 +11,7 @@ import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreEntry;
 import io.mirrorctl.dlm.store.StoreOp;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
@@ -118,6 +119,34 @@ class OldReleaseRefusalTest {
       assertThat(result).as("an old node has joined").isNotInstanceOf(JoinResult.Joined.class);
       assertThat(result.text()).contains("ejected", "release 0.5 or older", "upgrade this node");
       assertThat(current.halted()).isEmpty();
+      assertThat(current.mayWrite()).isTrue();
+    }
+  }
+
+  @Test
+  void theHostOfAnEjectedNodeIsNotFenced() {
+    for (int seed = 0; seed < SEEDS; seed++) {
+      var cluster = Cluster.of(seed);
+      List<Incarnation> fenced = new ArrayList<>();
+      FenceAgent agent =
+          victim -> {
+            fenced.add(victim);
+            return CompletableFuture.completedFuture(
+                new FenceAgent.Answer.NotYet("no power switch"));
+          };
+      SimulatedMember current =
+          new SimulatedMember(
+                  cluster.simulation(),
+                  cluster.servers(),
+                  MemberSettings.of(1),
+                  ports -> ports.fencedBy(agent))
+              .joinNow();
+
+      var _ = cluster.join(cluster.without(RECOVERY, 2));
+      cluster.simulation().run(LONG);
+
+      assertThat(fenced).as("fenced for joining").isEmpty();
+      assertThat(current.notifications()).contains("died 2");
       assertThat(current.mayWrite()).isTrue();
     }
   }

@@ -29,4 +29,14 @@ class PlantedOldReleaseBugsTest {
             "!isOld || !wasFirst ||")
         .assertFoundBy(TEST + "anOldNodeIsEjectedBeforeItsJoinCompletes", "an old node has joined");
   }
+
+  @Test
+  void anEjectedNodeIsFenced() throws Exception {
+    PlantedBug.of(
+            "old-power: the host of an old node is fenced for trying to join",
+            FILE,
+            "isJoining(now, old)",
+            "false")
+        .assertFoundBy(TEST + "theHostOfAnEjectedNodeIsNotFenced", "fenced for joining");
+  }
 }
