@@ -59,7 +59,9 @@ public final class MovedHosts {
     boolean denied = !Files.isReadable(table) && !Files.notExists(table);
     Path file = Path.of(System.getProperty(PROPERTY, denied ? PUBLIC_FILE : HOST_FILE));
     try {
-      return Files.exists(file) ? new String(SizeLimitedFileIo.read(file), UTF_8) : "";
+      return Files.exists(file)
+          ? new String(SizeLimitedFileIo.read(file), UTF_8).replace("\uFEFF", "")
+          : "";
     } catch (NoSuchFileException | AccessDeniedException e) {
       return "";
     }

@@ -107,7 +107,7 @@ final class OperatorEdits {
       checkUnchanged(file, before.get(), text);
       return Optional.empty();
     }
-    return merge(file, syntax.get(), before.get(), text).filter(next -> !next.equals(current));
+    return merge(file, syntax.get(), before.get(), text);
   }
 
   /** A run that was interrupted before it saved its state has issued a key that nothing records. */
@@ -129,14 +129,14 @@ final class OperatorEdits {
     }
   }
 
-  /** Returns the merged text, or empty if the file is invalid but needs no change. */
+  /** Returns the merged text, or empty if the file needs no change. */
   private Optional<String> merge(String file, SettingsSyntax syntax, String before, String after)
       throws IOException {
+    String current;
     SettingsMerge merge;
     try {
-      merge =
-          new SettingsMerge(
-              syntax, before, after, SizeLimitedFileIo.readPlainText(host.path(file)));
+      current = SizeLimitedFileIo.readPlainText(host.path(file));
+      merge = new SettingsMerge(syntax, before, after, current);
       for (String lost : lostAddresses) {
         merge.moveListeners(lost, settings.self().address());
       }
@@ -162,7 +162,7 @@ final class OperatorEdits {
                     .formatted(file, old, next));
           }
         });
-    return Optional.of(merge.text());
+    return Optional.of(merge.text()).filter(next -> !next.equals(current));
   }
 
   private static long count(String address, String text) {

@@ -28,6 +28,8 @@ import java.util.stream.Stream;
 record ServerCheck(HostSystem host, List<NodeUnit> nodes, Consumer<String> notes) {
   private static final String OPT_OUT_OPTION = "--insecure ";
 
+  private static final String NOT_UTF_8 = "is not UTF-8 text";
+
   /** A file replaces {@code systemd-run --pipe}, which needs D-Bus. */
   private static final String OUTPUT = "/run/mirrorctl-upgrade.check";
 
@@ -48,9 +50,10 @@ record ServerCheck(HostSystem host, List<NodeUnit> nodes, Consumer<String> notes
 
   /**
    * Checks that this program, which need not be the installed one, would not refuse a server for
-   * its lack of authentication. Other faults are only reported, because they are not new.
+   * its lack of authentication, or for the encoding of its configuration. Other faults are only
+   * reported, because they are not new.
    *
-   * @throws CommandException if the service needs credentials or the opt-out
+   * @throws CommandException if the service needs credentials, the opt-out, or a file in UTF-8
    */
   void checkAuthentication(SystemdUnit unit) throws IOException {
     Optional<String> fault =
@@ -60,7 +63,8 @@ record ServerCheck(HostSystem host, List<NodeUnit> nodes, Consumer<String> notes
                 JavaCommandLine.command(
                     List.of("-XX:TieredStopAtLevel=1", JavaCommandLine.SERIAL_GC),
                     command.subList(1, command.size())));
-    if (fault.flatMap(ServerCheck::missingOptOut).isPresent()) {
+    if (fault.flatMap(ServerCheck::missingOptOut).isPresent()
+        || fault.filter(reason -> reason.contains(NOT_UTF_8)).isPresent()) {
       throw rejection(unit, fault.orElseThrow());
     }
     fault.ifPresent(

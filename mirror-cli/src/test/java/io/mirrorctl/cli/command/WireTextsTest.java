@@ -74,6 +74,7 @@ class WireTextsTest {
               "UUID ([0-9a-f]{8}(:[0-9a-f]{8}){3})"),
           new WireText("nbd.server.NbdExports", "FENCED_DISK", "disk "),
           new WireText("cli.upgrade.ServerCheck", "OPT_OUT_OPTION", "--insecure "),
+          new WireText("cli.upgrade.ServerCheck", "NOT_UTF_8", "is not UTF-8 text"),
           new WireText("attach.AttachmentProcessLauncher", "ERROR_PREFIX", "mirrorctl: "),
           new WireText("attach.BlockDeviceAttachment", "WAITING_MESSAGE", "waits for a node"));
 

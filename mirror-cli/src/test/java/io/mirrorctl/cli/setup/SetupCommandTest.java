@@ -372,13 +372,12 @@ class SetupCommandTest {
   }
 
   @Test
-  void aFileThatIsNotPlainUtf8IsNamedAndLeftAlone() throws IOException {
+  void aFileThatIsNotUtf8IsNamedAndLeftAlone() throws IOException {
     Machine h1 = firstHost("");
     String zoo = Files.readString(h1.path(ZOO));
 
     Files.writeString(h1.path(ZOO), "\uFEFF" + zoo);
-    assertThat(h1.setup(0, "")).contains(ZOO + " needs a correction: it begins with a byte order");
-    assertThat(h1.setupWithoutChanges(4, "--hosts h1,h3,h4")).contains(ZOO, "byte order mark");
+    assertThat(h1.setup(0, "")).contains("keep    " + ZOO).doesNotContain("needs a correction");
 
     Files.writeString(h1.path(ZOO), "# é\n" + zoo, ISO_8859_1);
     assertThat(h1.setup(4, "--hosts h1,h3,h4")).contains(ZOO, "it is not UTF-8 text");

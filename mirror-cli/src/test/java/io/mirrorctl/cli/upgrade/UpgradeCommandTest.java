@@ -228,6 +228,10 @@ class UpgradeCommandTest {
       assertThat(out + err)
           .contains("systemctl edit mirrorctl-disk@a.service", "MIRRORCTL_INSECURE=nbd");
     }
+
+    disk.rejection = "node.yaml: is not UTF-8 text; save it as UTF-8";
+    assertThat(upgrade(2, "--check")).isEmpty();
+    assertThat(out + err).contains("save it as UTF-8");
   }
 
   @ParameterizedTest

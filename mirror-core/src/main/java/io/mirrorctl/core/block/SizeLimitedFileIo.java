@@ -50,23 +50,17 @@ public final class SizeLimitedFileIo {
   }
 
   /**
-   * Reads a secret or a settings file as UTF-8. A byte order mark is an error, because it would
-   * silently become part of the secret or of the first key.
+   * Reads a secret or a settings file as UTF-8. A byte order mark is not part of the text.
    *
-   * @throws UnusableTextException if the file is not valid UTF-8, or begins with a byte order mark
+   * @throws UnusableTextException if the file is not valid UTF-8
    * @throws IOException as for {@link #read}
    */
   public static String readPlainText(Path file) throws IOException {
-    String text;
     try {
-      text = readText(file);
+      return CharMatcher.is('\uFEFF').trimLeadingFrom(readText(file));
     } catch (CharacterCodingException _) {
       throw new UnusableTextException("it is not UTF-8 text");
     }
-    if (text.startsWith("\uFEFF")) {
-      throw new UnusableTextException("it begins with a byte order mark");
-    }
-    return text;
   }
 
   /** Thrown for a file in the wrong encoding. The message neither names nor quotes the file. */

@@ -50,8 +50,7 @@ class SizeLimitedFileIoTest {
     assertThat(SizeLimitedFileIo.readPlainText(file)).isEqualTo("sécret\n");
 
     Files.writeString(file, "\uFEFFsecret");
-    assertThatThrownBy(() -> SizeLimitedFileIo.readPlainText(file))
-        .hasMessage("it begins with a byte order mark; save it as plain UTF-8");
+    assertThat(SizeLimitedFileIo.readPlainText(file)).isEqualTo("secret");
     Files.writeString(file, "secret", UTF_16);
     assertThatThrownBy(() -> SizeLimitedFileIo.readPlainText(file))
         .hasMessage("it is not UTF-8 text; save it as plain UTF-8");

@@ -237,7 +237,8 @@ final class ZooKeeperConnector {
     Path file = options.user().get();
     List<String> lines;
     try {
-      lines = SizeLimitedFileIo.readPlainText(file).strip().lines().toList();
+      // A byte order mark stays, because it is part of the name that owns existing entries.
+      lines = SizeLimitedFileIo.readText(file).strip().lines().toList();
     } catch (IOException e) {
       throw new StoreException(
           Kind.FILE_UNUSABLE,

@@ -120,9 +120,6 @@ class EnsembleMemberTest {
     assertThatThrownBy(() -> EnsembleMember.start(file)).hasMessageContaining("dataDir");
     Files.writeString(file, "\uFEFFdataDir=" + directory + "\r\nclientPort=1");
     assertThatThrownBy(() -> EnsembleMember.start(file))
-        .hasMessageContainingAll(file.toString(), "byte order mark");
-    Files.writeString(file, "dataDir=" + directory + "\r\nclientPort=1");
-    assertThatThrownBy(() -> EnsembleMember.start(file))
         .hasMessageContaining("defines no ensemble");
   }
 }

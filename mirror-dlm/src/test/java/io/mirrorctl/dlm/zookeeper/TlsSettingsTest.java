@@ -1,6 +1,7 @@
 package io.mirrorctl.dlm.zookeeper;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatCode;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.dlm.store.StoreException;
@@ -65,10 +66,10 @@ class TlsSettingsTest {
   void aByteOrderMarkDoesNotBecomePartOfAPassword() throws Exception {
     Path marked = file("marked", "\uFEFF" + Files.readString(password.orElseThrow()));
 
-    assertRefused(
-        new ZooKeeperOptions.Tls(trust, Optional.of(marked), NONE, NONE),
-        marked,
-        "cannot be read: it begins with a byte order mark");
+    var tls = new ZooKeeperOptions.Tls(trust, Optional.of(marked), NONE, NONE);
+
+    assertThatCode(() -> TlsSettings.configure(new ZKClientConfig(), tls))
+        .doesNotThrowAnyException();
   }
 
   @ParameterizedTest

@@ -272,9 +272,6 @@ class ZooKeeperConnectorTest {
           .contains(file.toString())
           .contains("name:password");
     }
-    Path marked = user("\uFEFFalice:secret");
-    assertThat(refusal(Kind.FILE_UNUSABLE, options().withUser(marked)))
-        .contains(marked.toString(), "byte order mark");
   }
 
   @Tag("slow")

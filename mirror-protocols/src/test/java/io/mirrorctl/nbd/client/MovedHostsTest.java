@@ -51,7 +51,8 @@ class MovedHostsTest {
   @Test
   void onlyValidLinesApply() throws IOException {
     Files.writeString(
-        file, "2001:db8:0::1 = 192.0.2.9 # h1\r\n#192.0.2.2=192.0.2.8\n192.0.2.2=h2\n192.0.2.2");
+        file,
+        "\uFEFF2001:db8:0::1 = 192.0.2.9 # h1\r\n#192.0.2.2=192.0.2.8\n192.0.2.2=h2\n192.0.2.2");
 
     assertThat(MovedHosts.resolve("2001:db8::1"))
         .containsExactly(InetAddress.ofLiteral("192.0.2.9"));

@@ -269,11 +269,6 @@ class TargetCommandsTest {
           "--chap-secret-file");
       assertRefused(allow(node, open), ExitCode.FAILED, "chmod 600 " + open);
       assertRefused(allow(node, secret("short", "elevenbytes")), ExitCode.FAILED, "12");
-      Path marked = secret("marked", "\uFEFFa secret that is long enough");
-      assertRefused(
-          allow(node, marked),
-          ExitCode.FAILED,
-          marked + " cannot be used for CHAP: it begins with a byte order mark");
       assertRefused(
           allow(node, directory.resolve("none")), ExitCode.FAILED, "write the secret of CHAP user");
       assertRefused(
