@@ -28,6 +28,7 @@ class CiTiersIT {
     checkout.write(".ci/pieces", PIECES);
     checkout.write(".ci/run", "  packaging/try-cluster x.deb one-host\n# packaging/try-new\n");
     checkout.write(".ci/zookeeper", "");
+    checkout.write(".ci/release-set", "crash 300 Crashes\n");
     checkout.stub(
         "packaging/try-cluster", "case $scenario in\n  one-host | two-hosts) true ;;\nesac");
     writeTest("mirror-core", "CrashTest", "@Tag(\"nightly\"); @Test; void known() {}");
@@ -92,6 +93,14 @@ class CiTiersIT {
   })
   void aWrongPieceIsFound(String row, String finding) throws IOException {
     checkout.write(".ci/pieces", PIECES + row + "\n");
+
+    assertFinds(finding);
+  }
+
+  @ParameterizedTest
+  @CsvSource({"gone 5, gone", "crash soon, minutes", "crash 301, five hours"})
+  void aWrongReleaseSetIsFound(String row, String finding) throws IOException {
+    checkout.write(".ci/release-set", row + "\n");
 
     assertFinds(finding);
   }

@@ -35,6 +35,8 @@ final class ApiSurface {
     try {
       return ClassPath.from(ApiSurface.class.getClassLoader()).getAllClasses().stream()
           .filter(type -> type.getName().startsWith("io.mirrorctl."))
+          // Tests may be on the class path without the libraries that they need.
+          .filter(type -> !type.url().toString().matches(".*(-tests\\.jar!|/test-classes)/.*"))
           .<Class<?>>map(ClassPath.ClassInfo::load)
           .filter(ApiSurface::isApi)
           .sorted(comparing(Class<?>::getPackageName).thenComparing(Class::getName))

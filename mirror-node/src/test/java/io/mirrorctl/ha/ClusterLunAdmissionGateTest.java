@@ -34,6 +34,8 @@ import java.util.function.BooleanSupplier;
 import org.junit.jupiter.api.Nested;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 class ClusterLunAdmissionGateTest {
   private static final Change MODES = new Change(Cause.MODES, Optional.empty());
@@ -315,21 +317,20 @@ class ClusterLunAdmissionGateTest {
     assertThat(b.call(change(b, true)).version()).isEqualTo(old.version() + 1);
   }
 
-  @Test
-  void aLunClosesBeforeTheGateHoldersDeathIsConfirmed() throws Exception {
+  @ParameterizedTest
+  @ValueSource(booleans = {true, false})
+  void aLunClosesBeforeTheGateHoldersDeathIsConfirmed(boolean wasServed) throws Exception {
     SimulatedHead a = head(1);
-    SimulatedHead b = head(2);
-    SimulatedHead c = joined(3);
+    SimulatedHead b = wasServed ? head(2) : joined(2);
     dieInChange(a);
-    c.call(() -> c.state = ClusterLunAdmissionGate.open(c.gates, SimulatedHead.ARRAY, 1));
-
-    // One head has served the LUN, and the other has not yet.
-    for (SimulatedHead head : List.of(b, c)) {
-      head.call(() -> {
-        head.state.close();
-        return null;
-      });
+    if (!wasServed) {
+      b.call(() -> b.state = ClusterLunAdmissionGate.open(b.gates, SimulatedHead.ARRAY, 1));
     }
+
+    b.call(() -> {
+      b.state.close();
+      return null;
+    });
     assertThat(isGone(a, b)).as("it is not sure yet").isFalse();
 
     assertThat(simulation.runUntil(() -> isGone(a, b), LONG)).isTrue();

@@ -39,16 +39,17 @@ class RequestLogTest {
   }
 
   /**
-   * Every later version must read this layout, because a reload passes the request log to the new
+   * The next release must read this layout, because a reload passes the request log to the new
    * version.
    */
   @Test
-  void theFirstLayoutIsStillRead(@TempDir Path directory) throws IOException {
+  void theLayoutOfTheLastReleaseIsRead(@TempDir Path directory) throws IOException {
     ByteBuffer memory =
-        ByteBuffer.allocate(39_227_392)
+        ByteBuffer.allocate(141_643_776)
             .order(ByteOrder.nativeOrder())
-            .put(0, "mctllog1".getBytes(UTF_8))
-            .putLong(8, 1 << 20);
+            .put(0, "mctllog2".getBytes(UTF_8))
+            .putLong(8, 1 << 20)
+            .putInt(20, 512);
     memory
         .position(4096 + 160)
         .putInt(4)
@@ -61,7 +62,7 @@ class RequestLogTest {
     var log =
         RequestLog.open(
             Files.write(
-                directory.resolve("log"), memory.put(1_478_656 + 2 * 4096, (byte) 42).array()));
+                directory.resolve("log"), memory.put(5_328_896 + 2 * 4096, (byte) 42).array()));
 
     KernelRequest write = log.recover().getFirst();
 

@@ -24,13 +24,11 @@ class FencingPolicyStatusTest {
           Env.system());
 
   @Test
-  void theReportNamesNodesWithAFenceCommandAndNodesThatWillNotWait() {
+  void theReportNamesNodesWithAFenceCommand() {
     assertThat(new FencingPolicyStatus(false, List.of(), List.of("n3")).text())
         .isEqualTo("not required");
     assertThat(new FencingPolicyStatus(true, List.of("n1", "n2"), List.of()).text())
         .isEqualTo("required, by the fence command of n1, n2");
-    assertThat(new FencingPolicyStatus(true, List.of("n1"), List.of("n3")).text())
-        .contains("nodes of an older release (n3) will not wait for fencing without --fence");
     assertThat(new FencingPolicyStatus(true, List.of(), List.of()).text())
         .contains(
             "power it off so that it cannot corrupt data, and then run mirrorctl eject NODE --fenced");

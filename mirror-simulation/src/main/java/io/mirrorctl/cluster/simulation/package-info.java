@@ -2,7 +2,4 @@
  * Simulates whole clusters with their arrays: the hosts, their faults, the profiles that combine
  * those, and the checkers of the invariants.
  */
-@NullMarked
 package io.mirrorctl.cluster.simulation;
-
-import org.jspecify.annotations.NullMarked;
