@@ -41,5 +41,6 @@ upgrade_opt_out() {
   boot h1
   await_redundancy h1
   prints 'insecure: iscsi, nbd' on h1 'mirrorctl status'
+  on h1 "mirrorctl target unmap $target 0" # A LUN is read-only over NBD.
   on h1 'mirrorctl attach vol --nbd nbd://h1 --at /data --mkfs ext4 --wait; mirrorctl upgrade | grep "Nothing needed"'
 }
