@@ -151,7 +151,7 @@ final class KeyReplacement {
     }
     if (!behind.isEmpty()) {
       steps.add(
-          "run mirrorctl setup --new-key on %s, one host at a time"
+          "run mirrorctl setup --new-key, one host at a time, on %s"
               .formatted(String.join(", ", behind)));
     }
     return steps;

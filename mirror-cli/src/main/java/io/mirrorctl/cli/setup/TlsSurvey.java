@@ -97,7 +97,7 @@ final class TlsSurvey {
     }
     return acceptingBoth.isEmpty()
         ? "All nodes and disk servers of the cluster require TLS."
-        : "Next: all connections use TLS. To require it, run mirrorctl upgrade again on %s."
+        : "Next: all connections use TLS. To require it, run the upgrade again on %s, with mirrorctl upgrade."
             .formatted(String.join(", ", acceptingBoth));
   }
 }

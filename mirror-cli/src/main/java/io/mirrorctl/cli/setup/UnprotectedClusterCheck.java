@@ -42,7 +42,7 @@ public final class UnprotectedClusterCheck {
     var advice =
         new AsyncProbeResultCache<>(
             "the use of TLS",
-            "Run mirrorctl upgrade on each host until it requires TLS.",
+            "On each host that does not require TLS yet, run mirrorctl upgrade.",
             INTERVAL,
             () -> nextStep(host, services),
             env);

@@ -40,7 +40,7 @@ record ReleaseCheck(HostProcesses processes) {
     }
     if (!arrays.isEmpty()) {
       remedies.add(
-          "These arrays have a supervisor of such a release, which no upgrade replaces: %s. Detach them with mirrorctl detach of the release that has attached them or of 0.6, and attach them again with release 0.6 or later."
+          "These arrays have a supervisor of such a release, which no upgrade replaces: %s. Detach them with mirrorctl detach, using 0.6 or the release that has attached them, and attach them again with release 0.6 or later."
               .formatted(String.join(", ", arrays)));
     }
     if (old.stream().anyMatch(process -> process.kind() == ServiceKind.ATTACH_SERVICE)) {

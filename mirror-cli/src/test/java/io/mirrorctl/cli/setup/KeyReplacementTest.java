@@ -242,11 +242,12 @@ class KeyReplacementTest {
     h2.interruptedPass("--join " + h1.path(CLUSTER));
     h3.interruptedPass("--join " + h1.path(CLUSTER));
     h2.interruptedPass("--new-key");
-    assertThat(h2.refuse("--new-key")).contains("--new-key on h1, h3");
+    assertThat(h2.refuse("--new-key")).contains("--new-key, one host at a time, on h1, h3");
     h1.interruptedPass("--new-key");
     h3.interruptedPass("--new-key");
     h3.interruptedPass("--new-key");
-    assertThat(h1.interruptedPass("--new-key")).contains("pass 3 of 3", "--new-key on h2,");
+    assertThat(h1.interruptedPass("--new-key"))
+        .contains("pass 3 of 3", "one host at a time, on h2");
     return h2.interruptedPass("--new-key");
   }
 

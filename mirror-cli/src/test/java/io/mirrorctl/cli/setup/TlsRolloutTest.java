@@ -295,7 +295,7 @@ class TlsRolloutTest {
     assertThat(adviceOf(h1)).contains("the attachment of vol on h9");
     h2.plainClients.clear();
     h3.setup(0, "--tls");
-    assertThat(adviceOf(h1)).contains("mirrorctl upgrade again on h1, h2.");
+    assertThat(adviceOf(h1)).contains("upgrade again on h1, h2, with mirrorctl upgrade.");
   }
 
   private static String adviceOf(Machine host) throws InterruptedException {

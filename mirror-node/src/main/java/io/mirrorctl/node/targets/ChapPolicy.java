@@ -31,7 +31,7 @@ public record ChapPolicy(boolean insecure, Await.Task<List<String>> earlierNodes
       throw TargetOperations.refused(
           ("no CHAP secret was generated, because these nodes run a release that cannot read it:"
                   + " %s; upgrade and start them, remove one that is gone with mirrorctl eject, or"
-                  + " give a secret with mirrorctl target allow --chap-user and --chap-secret-file")
+                  + " repeat the command with --chap-user and --chap-secret-file")
               .formatted(String.join(", ", earlier)));
     }
     return TargetRecord.Initiator.of(initiator, GeneratedSecret.generate(random));

@@ -24,14 +24,13 @@ public final class InitiatorsWithoutSecret {
     if (entries.isEmpty()) {
       return Optional.empty();
     }
+    String[] names = (entries.size() == 1 ? entries.getFirst() : "TARGET INITIATOR").split(" ", 2);
     return Optional.of(
         ("these iSCSI initiators log in without CHAP, which this release refuses: %s. For each,"
                 + " write a secret of 12 to 16 characters to a file with mode 600 on every node,"
-                + " configure it on the initiator, and run mirrorctl target allow %s --chap-user"
+                + " configure it on the initiator, and run mirrorctl target allow %s %s --chap-user"
                 + " USER --chap-secret-file FILE; if node.yaml lists the initiator, add chap-user"
                 + " and chap-secret-file there too. Remove an unused entry with mirrorctl target deny")
-            .formatted(
-                String.join(", ", entries),
-                entries.size() == 1 ? entries.getFirst() : "TARGET INITIATOR"));
+            .formatted(String.join(", ", entries), names[0], names[1]));
   }
 }
