@@ -39,7 +39,7 @@ public abstract class DiskSubcommand extends Subcommand {
       names = "--disk-tls-dir",
       paramLabel = "DIR",
       description =
-          "Directory with ca-cert.pem, client-cert.pem and client-key.pem, as mirrorctl client add writes it. It replaces the three other --disk-tls options.")
+          "Directory with ca-cert.pem, client-cert.pem and client-key.pem, as mirrorctl client add writes it. It replaces --disk-tls-ca, --disk-tls-cert and --disk-tls-key.")
   private Optional<Path> directory;
 
   /**
@@ -73,7 +73,8 @@ public abstract class DiskSubcommand extends Subcommand {
       throw usage("--disk-tls-cert and --disk-tls-key must be used together");
     }
     if (directory.isPresent() && (authorities.isPresent() || key.isPresent())) {
-      throw usage("--disk-tls-dir cannot be combined with the other --disk-tls options");
+      throw usage(
+          "--disk-tls-dir cannot be combined with --disk-tls-ca, --disk-tls-cert or --disk-tls-key");
     }
     NbdClientTls tls =
         directory
