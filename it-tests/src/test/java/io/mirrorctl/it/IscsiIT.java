@@ -58,8 +58,7 @@ class IscsiIT {
   @BeforeAll
   static void serve() throws IOException, InterruptedException {
     members = TestArrayCreator.create(directory, 72 << 20, 2, BitmapKind.INTERNAL, 1 << 20);
-    // The suite waits for each of its many writes. The trial conformance runs it without the cache.
-    array = ServedArray.start(directory, members, "--iscsi", "127.0.0.1:0", "--write-cache=on");
+    array = ServedArray.start(directory, members, "--iscsi", "127.0.0.1:0");
     portal = array.node().ready().fields().get("iscsi");
     change(new TargetChangeRequest.Create(TARGET));
     change(
