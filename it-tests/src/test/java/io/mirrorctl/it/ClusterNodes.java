@@ -77,9 +77,14 @@ final class ClusterNodes implements AutoCloseable {
 
   /** Connects a client to the named array; see {@link #connect(NodeProcess)}. */
   static NbdDevice connect(NodeProcess node, String array) throws IOException {
+    return connect(node, array, NbdClientConfig.DEFAULT);
+  }
+
+  private static NbdDevice connect(NodeProcess node, String array, NbdClientConfig config)
+      throws IOException {
     return NbdDevice.connect(
         NbdUri.parse(node.ready().uri(array)),
-        NbdClientConfig.DEFAULT
+        config
             .withRetryLimit(Duration.ZERO)
             .withTimeouts(Duration.ofSeconds(10), TIMEOUT),
         Env.system());
@@ -98,6 +103,16 @@ final class ClusterNodes implements AutoCloseable {
         "clients are let in",
         () -> {
           connect(node, array).close();
+          return true;
+        });
+  }
+
+  /** Waits until the node exports the attached array, which other clients can only read. */
+  static void awaitReadOnlyExport(NodeProcess node) {
+    eventually(
+        "readers are let in",
+        () -> {
+          connect(node, "m", NbdClientConfig.DEFAULT.withReadOnly(true)).close();
           return true;
         });
   }

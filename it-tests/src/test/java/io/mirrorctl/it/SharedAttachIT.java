@@ -236,7 +236,7 @@ class SharedAttachIT {
 
   private void awaitHealthyCluster() {
     for (NodeProcess node : nodes) {
-      ClusterNodes.awaitExport(node);
+      ClusterNodes.awaitReadOnlyExport(node);
       ClusterNodes.eventually(
           "both members", () -> ClusterNodes.states(node).equals(List.of("in-sync", "in-sync")));
     }

@@ -134,7 +134,7 @@ final class ApiSurface {
   }
 
   private static String signature(Method method) {
-    // Programs cannot implement a sealed type, so its abstract methods oblige nobody.
+    // Programs cannot implement a sealed type, so it may gain abstract methods.
     int shown = Modifier.STATIC | (method.getDeclaringClass().isSealed() ? 0 : Modifier.ABSTRACT);
     return "%s %s %s%s"
         .formatted(

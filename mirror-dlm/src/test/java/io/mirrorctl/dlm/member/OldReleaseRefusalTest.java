@@ -77,7 +77,7 @@ class OldReleaseRefusalTest {
             .thenApply(entry -> isRecord(path) ? entry.map(this::recent) : entry);
       }
 
-      // An old release refuses nobody, not even itself.
+      // An old release accepts every node, including itself.
       private StoreEntry recent(StoreEntry entry) {
         String version = "parameter mirrorctl.version";
         String text =
