@@ -184,7 +184,12 @@ public record CertificateAuthority(String keyStore) {
    * accepted even if a host's clock is wrong, and never expires in practice.
    */
   private static String generate(String store, String... options) throws IOException {
-    Path directory = Files.createTempDirectory("mirrorctl-ca");
+    // In memory, the key reaches no disk, and a container needs no writable /tmp.
+    Path memory = Path.of("/dev/shm");
+    Path directory =
+        Files.isWritable(memory)
+            ? Files.createTempDirectory(memory, "mirrorctl-ca")
+            : Files.createTempDirectory("mirrorctl-ca");
     Path file = directory.resolve("store.p12");
     try {
       if (!store.isEmpty()) {
