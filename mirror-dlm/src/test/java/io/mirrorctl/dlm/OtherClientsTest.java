@@ -89,8 +89,20 @@ class OtherClientsTest {
     Path oldest = Path.of(System.getProperty("client.jars"), "oldest");
 
     // As docs/java.md says, the embedded server needs a current ZooKeeper.
+    // So does RefusedHosts, which runs only in the server that the package ships.
+    String keys = "org.apache.zookeeper.common.X509Util.";
     assertThat(UnresolvedReferences.of(List.of(Env.class, Locks.class), oldest))
-        .containsExactly("io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper$Server.getClientPort()I");
+        .map(reference -> reference.substring(0, reference.indexOf('(')))
+        .containsExactly(
+            "io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper$Server.getClientPort",
+            keys + "allowReverseDnsLookup",
+            keys + "createTrustManager",
+            keys + "getFipsMode",
+            keys + "getPasswordFromConfigPropertyOrFile",
+            keys + "getSslKeystorePasswdPathProperty",
+            keys + "getSslTruststorePasswdPathProperty",
+            keys + "isClientHostnameVerificationEnabled",
+            keys + "isServerHostnameVerificationEnabled");
   }
 
   private static List<String> results(String libraries, LocksRig rig) {
