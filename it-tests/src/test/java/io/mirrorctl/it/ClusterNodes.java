@@ -84,9 +84,7 @@ final class ClusterNodes implements AutoCloseable {
       throws IOException {
     return NbdDevice.connect(
         NbdUri.parse(node.ready().uri(array)),
-        config
-            .withRetryLimit(Duration.ZERO)
-            .withTimeouts(Duration.ofSeconds(10), TIMEOUT),
+        config.withRetryLimit(Duration.ZERO).withTimeouts(Duration.ofSeconds(10), TIMEOUT),
         Env.system());
   }
 
