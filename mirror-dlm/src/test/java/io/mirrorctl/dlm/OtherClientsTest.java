@@ -91,18 +91,22 @@ class OtherClientsTest {
     // As docs/java.md says, the embedded server needs a current ZooKeeper.
     // So does RefusedHosts, which runs only in the server that the package ships.
     String keys = "org.apache.zookeeper.common.X509Util.";
+    String config = "Lorg/apache/zookeeper/common/ZKConfig;";
+    String text = "Ljava/lang/String;";
     assertThat(UnresolvedReferences.of(List.of(Env.class, Locks.class), oldest))
-        .map(reference -> reference.substring(0, reference.indexOf('(')))
         .containsExactly(
-            "io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper$Server.getClientPort",
-            keys + "allowReverseDnsLookup",
-            keys + "createTrustManager",
-            keys + "getFipsMode",
-            keys + "getPasswordFromConfigPropertyOrFile",
-            keys + "getSslKeystorePasswdPathProperty",
-            keys + "getSslTruststorePasswdPathProperty",
-            keys + "isClientHostnameVerificationEnabled",
-            keys + "isServerHostnameVerificationEnabled");
+            "io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper$Server.getClientPort()I",
+            keys + "allowReverseDnsLookup(" + config + ")Z",
+            keys
+                + "createTrustManager("
+                + text.repeat(3)
+                + "ZZZZZZ)Ljavax/net/ssl/X509TrustManager;",
+            keys + "getFipsMode(" + config + ")Z",
+            keys + "getPasswordFromConfigPropertyOrFile(" + config + text + text + ")" + text,
+            keys + "getSslKeystorePasswdPathProperty()" + text,
+            keys + "getSslTruststorePasswdPathProperty()" + text,
+            keys + "isClientHostnameVerificationEnabled(" + config + ")Z",
+            keys + "isServerHostnameVerificationEnabled(" + config + ")Z");
   }
 
   private static List<String> results(String libraries, LocksRig rig) {
