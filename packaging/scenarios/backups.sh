@@ -6,7 +6,7 @@
 # shellcheck source=packaging/scenarios/failover.sh
 source "$here/scenarios/failover.sh"
 
-extra_packages+=(jq openssh-server qemu-utils rsync) logged_units+=('backup@vol')
+extra_packages+=(jq openssh-server qemu-utils) logged_units+=('backup@vol')
 # shellcheck disable=SC2034  # test-hosts.sh reads this.
 disk_size=2G
 
@@ -24,7 +24,6 @@ prepare_backups() {
   echo "vault $(cat "$image/etc/ssh/ssh_host_ed25519_key.pub")" >"$image/root/.ssh/known_hosts"
   echo '192.0.2.4 vault' >>"$image/etc/hosts"
   manual_block backups.md 'set -euo pipefail' >"$image/usr/local/sbin/backup-volume"
-  sed -i 's/+%Y-%m/+month/' "$image/usr/local/sbin/backup-volume" # The month must not end during the test.
   manual_block backups.md 'backup@.service' >"$units/backup@.service"
   manual_block backups.md 'backup@.timer' >"$units/backup@.timer"
   printf '%s\n' '[Timer]' OnCalendar= OnActiveSec=1d >"$units/backup@.timer.d/test.conf"
@@ -54,9 +53,9 @@ resume_client() {
   await_commits
 }
 
-# check_backups HOST KINDS: the server has these complete backups, and only the newest one still has its snapshot.
+# check_backups HOST KINDS: the current chain has these complete backups, and only the newest one still has its snapshot.
 check_backups() {
-  prints "^$2\$" on h4 'ls /backup/vol/*/*.sha256 | cut -d. -f6 | xargs'
+  prints "^$2\$" on h4 'cut -d. -f6 /backup/vol/.latest/index | xargs'
   prints '^1$' on "$1" 'mirrorctl snapshot --list | grep @offsite- | grep -vc deleting'
 }
 
@@ -67,11 +66,10 @@ start_backups() {
   type_inline h1 backups.md 'systemctl start backup@vol'
   check_backups h1 full
 
-  step "the server loses a file, and the next backup starts a new chain"
-  on h4 'rm /backup/vol/*/*.qcow2'
+  step "a file on the server is truncated, and the next backup starts a new chain"
+  on h4 'truncate -s -1 /backup/vol/*/*.qcow2'
   on h1 'systemctl start backup@vol'
-  check_backups h1 'full full'
-  on h4 'ls /backup/vol/*/*.sha256 | sed -n 1p | xargs rm'
+  check_backups h1 full
 }
 
 take_snapshots() {
@@ -148,7 +146,7 @@ interrupt_rollback() {
 continue_elsewhere() {
   local host automatic='mirrorctl snapshot --list | grep -v deleting | grep -o "^vol@auto-[0-9TZ]*"'
   step "a backup that arrives damaged does not count, and keeps the base"
-  printf '%s\n' '#!/bin/sh' 'truncate -s -1 ./*.inc2.qcow2' 'exec /usr/bin/sha256sum "$@"' |
+  printf '%s\n' '#!/bin/sh' 'truncate -c -s -1 ./*.inc2.qcow2' 'exec /usr/bin/sha256sum "$@"' |
     install /dev/stdin "$work/h4/usr/local/bin/sha256sum"
   refused h1 'backup@vol.service failed' 'systemctl start backup@vol'
   rm "$work/h4/usr/local/bin/sha256sum"
@@ -162,7 +160,7 @@ continue_elsewhere() {
   host=$(holder)
   await "the backup" on "$host" 'journalctl -u backup@vol | grep -E "Finished|Failed to start"'
   check_backups "$host" 'full inc1 inc2'
-  on h2 "$automatic | xargs -n 1 mirrorctl delete --force"
+  on h2 "$automatic | xargs mirrorctl delete --force"
   await "a scheduled snapshot" on h2 "$automatic"
   type_inline h2 backups.md 'mirrorctl snapshot vol --keep off'
 }

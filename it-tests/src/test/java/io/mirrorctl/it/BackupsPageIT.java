@@ -86,6 +86,59 @@ class BackupsPageIT {
     }
   }
 
+  @Test
+  void everySuccessfulNightlyBackupCanBeRestored() throws Exception {
+    HostPrerequisites.requireRoot();
+    HostPrerequisites.requirePrograms("jq", "qemu-img", "qemu-nbd");
+    try (var cluster = new PoolHosts(directory)) {
+      host = cluster.add("h1", Jvm.mirrorctl());
+      var _ = cluster.add("h2");
+      host.mirrorctl("create", "vol", "--size", SIZE).run();
+      backUp(MONDAY, "20270301");
+      shell("truncate -s -1 server/vol/*/*.qcow2").run();
+      backUp(MONDAY, "20270201"); // The clock has been corrected backwards.
+      assertThat(backUp(PRESENT, "20270101").err()).doesNotContain("a restore also needs");
+
+      withServer(
+              Manual.block("backups.md", "create restored")
+                      .replaceFirst("scp 'vault:(.*)'", "cp $1")
+                      .replaceFirst("mirrorctl attach.*", "true")
+                  + Manual.block("backups.md", "qemu-img convert"))
+          .run();
+
+      assertThat(directory.resolve("chain/index")).content().hasLineCount(2);
+      assertVolume("restored", PRESENT);
+      assertImage("vol.img", PRESENT);
+      assertThat(snapshots("vol@"))
+          .filteredOn(SnapshotDetail::finished)
+          .extracting(SnapshotDetail::name)
+          .containsExactly("vol@offsite-20270101");
+    }
+  }
+
+  private Tool.Output backUp(ByteBuffer data, String date) throws IOException {
+    write(data);
+    return withServer(
+            "set -- vol; date() { echo %s; }\n".formatted(date)
+                + Manual.block("backups.md", "set -euo pipefail"))
+        .run();
+  }
+
+  /** Returns a script whose backup server is a local directory. */
+  private Tool withServer(String script) {
+    return shell(
+        "ssh() { shift; sh -c \"$*\"; }\n"
+            + script
+                .replace("/backup/", directory + "/server/")
+                .replace("/var/cache", directory + "/cache")
+                .replace("xargs -r mirrorctl", "xargs -r " + program()));
+  }
+
+  @Test
+  void theTimerIsIndependentOfSummerTime() throws IOException {
+    assertThat(Manual.block("backups.md", "backup@.timer")).containsPattern("OnCalendar=.* UTC\n");
+  }
+
   private void aDamagedSnapshotReplacesNothing() throws Exception {
     invertFirstByteOfMonday();
     host.mirrorctl("attach", "vol", "--via=fuse").run();
@@ -151,9 +204,25 @@ class BackupsPageIT {
       host.mirrorctl("rollback", "fs", "--reattach").run();
       assertThat(mounts(data, bound)).isEqualTo(mounts);
       assertThat(directory.resolve("h1/run/attach/fs/suspended")).doesNotExist();
+
+      aMountThatTheSnapshotLacksIsGivenUp(data, bound);
     } finally {
       host.mirrorctl("detach", "fs", "--force").runUnchecked();
     }
+  }
+
+  private void aMountThatTheSnapshotLacksIsGivenUp(Path data, Path bound) throws IOException {
+    Path record = directory.resolve("h1/run/attach/fs/suspended");
+    Path later = Files.createDirectory(directory.resolve("later"));
+    Tool.of("mount", "--bind", Files.createDirectory(data.resolve("later")), later).run();
+
+    assertThat(host.mirrorctl("rollback", "fs@old", "--force").runUnchecked().status())
+        .isEqualTo(1);
+    assertThat(bound.resolve("file")).hasContent("old");
+    assertThat(record).content().contains("\"noatime,nosuid,commit=77\"");
+
+    host.mirrorctl("rollback", "fs", "--reattach", "--skip-failed").run();
+    assertThat(record).doesNotExist();
   }
 
   /** Runs a rollback that receives a signal when it has removed its first mount. */
@@ -175,10 +244,12 @@ class BackupsPageIT {
         .toList();
   }
 
+  private static String program() {
+    return Jvm.mirrorctl().stream().map(ShellQuoter::quote).collect(joining(" "));
+  }
+
   private Tool shell(String script) {
-    String prelude =
-        "set -e; mirrorctl() { %s \"$@\"; }\n"
-            .formatted(Jvm.mirrorctl().stream().map(ShellQuoter::quote).collect(joining(" ")));
+    String prelude = "set -e; mirrorctl() { %s \"$@\"; }\n".formatted(program());
     return host.configure(Tool.of("bash", "-s").input(prelude + script).directory(directory));
   }
 

@@ -2,6 +2,7 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.core.FreePorts;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.env.Env;
@@ -10,11 +11,13 @@ import io.mirrorctl.node.daemon.PoolConfig;
 import io.mirrorctl.node.daemon.SnapshotChange;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.control.NodeClient;
+import io.mirrorctl.node.daemon.inventory.ClientCertificates;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
+import java.util.Optional;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
@@ -127,6 +130,33 @@ class StatusPageIT {
       assertThat(browser.value("document.querySelectorAll('details td:first-child').length"))
           .isEqualTo("2");
       assertThat(browser.text()).doesNotContain("NaN", "undefined", "null");
+      assertThat(browser.value("document.documentElement.scrollWidth")).isEqualTo("390");
+    }
+  }
+
+  @Test
+  void aVolumeWithAGrantShowsTheStateOfItsReplication() throws Exception {
+    HostPrerequisites.requireRoot();
+    try (MountedImage xfs = MountedImage.create(directory, "xfs", 512);
+        Browser browser = Browser.start(directory);
+        NodeProcess node =
+            NodeProcess.startIn(
+                directory,
+                directory.resolve("log"),
+                "--config",
+                configWithPoolsIn(xfs.directory()))) {
+      var client = new NodeClient(directory.resolve("s"));
+      var _ = client.call(VolumeChange.Create.of("db", 4 << 20).withPools("a", "b"));
+      var _ =
+          ClientCertificates.grant(
+              client::call, "db", List.of(), Optional.of("127.0.0.1:" + FreePorts.next()));
+
+      browser.open(address(node));
+
+      browser.await("Last transfer");
+      assertThat(browser.text())
+          .contains("source", "starting")
+          .doesNotContain("NaN", "undefined", "null");
       assertThat(browser.value("document.documentElement.scrollWidth")).isEqualTo("390");
     }
   }

@@ -91,7 +91,7 @@ public final class AttachmentProblemFinder {
   private static Problem problem(SuspendedAttachment left, String node) {
     ProblemCode code = ProblemCode.ROLLBACK_DETACHED;
     String headline =
-        "A rollback has not put %s back into use on the host of node %s."
+        "A rollback has not put %s fully back into use on the host of node %s."
             .formatted(left.array(), node);
     return new Problem(
         code.toString(),

@@ -449,6 +449,7 @@ public record AttachmentStateRecord(
             WritebackRequestSocket.NAME,
             WorkerProcess.SOCKET,
             FileSystemProbe.FILE,
+            RequestedMounts.FILE,
             STATE_FILE, // A record without its configuration would be taken for a failed device.
             CONFIG_FILE)) {
       Files.deleteIfExists(directory(name).resolve(file));

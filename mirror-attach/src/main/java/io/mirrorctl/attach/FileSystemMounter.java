@@ -48,22 +48,39 @@ public final class FileSystemMounter {
           "%s was not mounted, because it holds %s, which is not a cluster file system and is corrupted if two hosts mount it. --shared --at accepts only OCFS2 and GFS2. To mount it on one host at a time, omit --shared, or use --failover"
               .formatted(request.array(), type));
     }
-    String options = request.mountOptions().isEmpty() ? "defaults" : request.mountOptions();
+    String options = request.mountOptions();
     if (SnapshotName.isSnapshot(request.array())) {
-      mountSnapshot(request.array(), type, options, device, directory);
+      mountSnapshot(request.array(), type, orDefaults(options), device, directory);
       return;
     }
+    mountAs(request.array(), shared ? CLUSTER_TYPES : "auto", type, options, device, directory);
+    RequestedMounts.of(request.array()).remember(device, directory, type, options);
+  }
+
+  /** Mounts a device of an array as the given type. The options may be empty. */
+  static void mountAs(String array, String type, String options, Path device, Path directory)
+      throws IOException {
+    mountAs(array, type, type, options, device, directory);
+  }
+
+  private static void mountAs(
+      String array, String allowedTypes, String type, String options, Path device, Path directory)
+      throws IOException {
     try {
-      runMount(shared ? CLUSTER_TYPES : "auto", options, device, directory);
+      runMount(allowedTypes, orDefaults(options), device, directory);
     } catch (ExternalProgramRunner.ProgramFailedException e) {
       // The first attempt keeps the check, because only then does XFS also refuse later duplicates.
       if (!type.equals(XfsUuidCheck.TYPE)
           || XfsUuidCheck.isDisabledIn(options)
-          || !XfsUuidCheck.mayDisable(request.array(), device)) {
+          || !XfsUuidCheck.mayDisable(array, device)) {
         throw e;
       }
-      runMount(type, XfsUuidCheck.disabledIn(options), device, directory);
+      runMount(type, XfsUuidCheck.disabledIn(orDefaults(options)), device, directory);
     }
+  }
+
+  private static String orDefaults(String options) {
+    return options.isEmpty() ? "defaults" : options;
   }
 
   private static void mountSnapshot(
@@ -73,6 +90,9 @@ public final class FileSystemMounter {
           ExitCode.PROTECTED,
           "%s was not mounted, because it holds %s, which would share its cluster locks with the volume; attach it without --at, and mount the device with local locking"
               .formatted(name, type));
+    }
+    if (type.equals(BtrfsIdentity.TYPE)) {
+      BtrfsIdentity.separate(device);
     }
     // With the check, the snapshot would also keep its volume from being mounted later.
     String all = type.equals(XfsUuidCheck.TYPE) ? XfsUuidCheck.disabledIn(options) : options;
@@ -87,7 +107,7 @@ public final class FileSystemMounter {
     }
   }
 
-  private static boolean isClusterType(String type) {
+  static boolean isClusterType(String type) {
     return List.of(CLUSTER_TYPES.split(",", -1)).contains(type);
   }
 
@@ -95,6 +115,14 @@ public final class FileSystemMounter {
       throws IOException {
     ExternalProgramRunner.run(
         "mount", "-t", types, "-o", options, device.toString(), directory.toString());
+  }
+
+  /** Returns the type of the device's file system, if blkid can tell it. */
+  static Optional<String> typeOf(Path device) throws IOException {
+    ExternalProgramRunner.ExitResult found =
+        ExternalProgramRunner.runUnchecked(
+            "blkid", "-p", "-s", "TYPE", "-o", "value", device.toString());
+    return Optional.of(found.output()).filter(type -> found.status() == 0 && !type.isEmpty());
   }
 
   /**

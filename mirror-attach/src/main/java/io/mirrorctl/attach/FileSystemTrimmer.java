@@ -32,24 +32,59 @@ public final class FileSystemTrimmer {
   private static final Duration SYNC_TIMEOUT = Duration.ofMinutes(10);
   private static final long SLICE_BYTES = 1L << 30;
   private static final int STATUS_KILLED = 137;
+  private static final Pattern OLDER_THAN_6_6 = Pattern.compile("[0-5]\\.|6\\.[0-5]\\b");
   private static final Pattern OLDER_THAN_6_10 = Pattern.compile("[0-5]\\.|6\\.\\d\\b");
 
   /**
    * The working directory pins the file system whose device has been checked. The sync commits the
    * journal, without which recently freed blocks are skipped.
    */
-  private static final String SCRIPT =
+  private static final String PREPARE =
       """
       directory=$1 device=$2 slice=$3 offset=0
       cd "$directory"
       [ "$(mountpoint -d .)" = "$device" ] || { echo "it is no longer visible there"; exit 1; }
       sync -f .
+      """;
+
+  private static final String TRIM_IN_SLICES =
+      """
       size=$(($(stat -f -c '%b * %S' .)))
       while [ $((size - offset)) -gt "$slice" ]; do
         fstrim -o $offset -l "$slice" .
         offset=$((offset + slice))
       done
       exec fstrim -o $offset .
+      """;
+
+  /**
+   * Before Linux 6.6, XFS locks an allocation group until it has discarded all of its free extents
+   * in the requested range, one at a time. This script therefore lists the free extents, and trims
+   * ranges with at most 32 of them, or about 1 GiB, with pauses in between. The minimum length
+   * limits the number of ranges, and ends the kernel's search in each of them early. The first
+   * fstrim avoids the listing if the device cannot trim.
+   */
+  private static final String TRIM_IN_BATCHES =
+      """
+      min=262144
+      fstrim -m $min -l "$(stat -f -c %S .)" .
+      ranges=$(xfs_io -r -c 'fsmap -d -m' . | awk -F, -v min=$min '
+        function emit() {
+          if (count) printf "%.0f:%.0f\\n", start * 512, (end - start) * 512
+          count = bytes = 0
+        }
+        $6 == "special_0:1" && $NF * 512 >= min {
+          if (count == 32 || bytes + $NF * 512 > 2 ^ 30) emit()
+          if (!count++) start = $4
+          end = $5 + 1
+          bytes += $NF * 512
+        }
+        END { emit() }')
+      [ -n "$ranges" ] || exec fstrim -m $min .
+      for range in $ranges; do
+        fstrim -m $min -o "${range%:*}" -l "${range#*:}" .
+        sleep 0.1
+      done
       """;
 
   /** The result of a trim that has not failed. */
@@ -89,18 +124,7 @@ public final class FileSystemTrimmer {
       return Outcome.UNSUPPORTED;
     }
     checkNotStalled(isStalled);
-    ProcessBuilder builder =
-        ExternalProgramRunner.builder(
-            List.of(
-                "sh",
-                "-ec",
-                SCRIPT,
-                "trim",
-                mount.path().toString(),
-                mount.device(),
-                Long.toString(sliceBytes(mount))));
-    builder.environment().put(MARKER, "1");
-    Process process = builder.start();
+    Process process = command(mount, System.getProperty("os.version", "")).start();
     try {
       long deadline = env.millis() + TRIM_TIMEOUT.toMillis();
       while (!process.waitFor(POLL_INTERVAL)) {
@@ -121,13 +145,29 @@ public final class FileSystemTrimmer {
     }
   }
 
+  /** Returns the command that trims a file system on the given version of Linux. */
+  static ProcessBuilder command(MountPoint mount, String kernel) {
+    boolean locksGroups = mount.type().equals("xfs") && OLDER_THAN_6_6.matcher(kernel).lookingAt();
+    ProcessBuilder builder =
+        ExternalProgramRunner.builder(
+            List.of(
+                "sh",
+                "-ec",
+                PREPARE + (locksGroups ? TRIM_IN_BATCHES : TRIM_IN_SLICES),
+                "trim",
+                mount.path().toString(),
+                mount.device(),
+                Long.toString(sliceBytes(mount, kernel))));
+    builder.environment().put(MARKER, "1");
+    return builder;
+  }
+
   /**
    * A trim can be killed only between free extents, which reach 1 TiB on XFS. Slices shorten them,
    * but older kernels would discard a whole extent again for each slice that overlaps it.
    */
-  private static long sliceBytes(MountPoint mount) {
-    return mount.type().equals("xfs")
-            && !OLDER_THAN_6_10.matcher(System.getProperty("os.version", "")).lookingAt()
+  private static long sliceBytes(MountPoint mount, String kernel) {
+    return mount.type().equals("xfs") && !OLDER_THAN_6_10.matcher(kernel).lookingAt()
         ? SLICE_BYTES
         : Long.MAX_VALUE;
   }
@@ -187,7 +227,8 @@ public final class FileSystemTrimmer {
     try {
       // Reading the environment of an arbitrary program could wait for its stalled I/O.
       return directories.contains(Files.readSymbolicLink(proc.resolve("cwd")))
-          && Files.readString(proc.resolve("comm"), ISO_8859_1).matches("(sh|sync|fstrim)\n")
+          && Files.readString(proc.resolve("comm"), ISO_8859_1)
+              .matches("(sh|sync|fstrim|xfs_io|awk|sleep)\n")
           && Files.readString(proc.resolve("environ"), ISO_8859_1).contains(MARKER + "=1\0");
     } catch (IOException e) {
       return false; // The process has exited.

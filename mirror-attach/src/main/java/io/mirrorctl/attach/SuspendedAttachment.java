@@ -61,7 +61,7 @@ public record SuspendedAttachment(
           AttachmentUnits.isUnitActive(name)
               ? Optional.of(AttachmentUnits.unitOf(name))
               : Optional.empty(),
-          SavedMount.allOf(attached.device().get()),
+          SavedMount.allOf(attached.device().get(), RequestedMounts.of(name)),
           List.of());
     }
 

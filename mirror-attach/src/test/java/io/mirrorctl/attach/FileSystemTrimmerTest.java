@@ -16,6 +16,7 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.atomic.AtomicInteger;
@@ -83,6 +84,35 @@ class FileSystemTrimmerTest {
       assertThat(FileSystemTrimmer.trim(mountOf(disk), () -> false, ENV))
           .isEqualTo(Outcome.TRIMMED);
       assertThat(allocatedBytes()).isLessThan(before - (8 << 20));
+    }
+  }
+
+  @Test
+  void anOldKernelReceivesFewFreeExtentsOfXfsAtATime() throws Exception {
+    int holes = 100;
+    Path log = root.resolve("log");
+    Path wrapper = Files.createDirectory(root.resolve("bin")).resolve("fstrim");
+    Files.writeString(
+        wrapper, "#!/bin/sh\necho \"$@\" >>" + log + "\nPATH=${PATH#*:} exec fstrim \"$@\"\n");
+    assertThat(wrapper.toFile().setExecutable(true)).isTrue();
+    try (var disk = MountedImage.create(root, "xfs", 512)) {
+      String file = disk.directory().resolve("file").toString();
+      List<String> punch = new ArrayList<>(List.of("xfs_io", file));
+      for (int i = 0; i < holes; i++) {
+        punch.addAll(List.of("-c", "fpunch %dk 256k".formatted(i * 512 + 256)));
+      }
+      ExternalProgramRunner.run("xfs_io", "-f", "-c", "pwrite 0 51m", "-c", "fsync", file);
+      ExternalProgramRunner.run(punch.toArray(String[]::new));
+      long before = allocatedBytes();
+
+      ProcessBuilder trim = FileSystemTrimmer.command(mountOf(disk), "6.1.0-40-amd64");
+      trim.environment().merge("PATH", wrapper.getParent() + ":", (path, bin) -> bin + path);
+      assertThat(trim.start().waitFor()).isZero();
+
+      assertThat(allocatedBytes()).isLessThan(before - (holes - 4) * (256L << 10));
+      assertThat(Files.readAllLines(log))
+          .filteredOn(line -> line.contains("-l %d ".formatted((32 + 31) * (256 << 10))))
+          .hasSize(holes / 32);
     }
   }
 

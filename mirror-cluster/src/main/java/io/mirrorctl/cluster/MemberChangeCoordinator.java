@@ -19,13 +19,11 @@ import io.mirrorctl.dlm.message.ClusterMessage.Resume;
 import io.mirrorctl.dlm.message.Delivery;
 import io.mirrorctl.dlm.message.DiskFailureReport;
 import java.io.IOException;
-import java.time.Duration;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.Set;
-import java.util.concurrent.Future;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
@@ -38,12 +36,6 @@ import java.util.function.Supplier;
  * dead and recover the unfinished change.
  */
 final class MemberChangeCoordinator {
-  /**
-   * The timeout for disk I/O during a change of members. It equals the timeout for replies from
-   * other nodes. Without an I/O timeout, a node with hung I/O could keep the array's cluster-wide
-   * lock indefinitely.
-   */
-  private static final Duration IO_TIMEOUT = ClusteredArrayJoiner.REPLY_TIMEOUT;
 
   private final ArrayTokenLock token;
   private final ArrayMessageHandler messageHandler;
@@ -77,21 +69,22 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Runs a task, and halts the node if the task times out. The task must not block on anything
-   * except this node's own I/O to the member disks.
+   * Runs a task, and halts the node if the task {@linkplain MemberIoTimeout times out}. The task
+   * must not block on anything except this node's own I/O to the member disks.
    */
   private <T> T withTimeout(String what, Task<T> work) throws IOException {
-    Future<?> timeoutTask =
-        env.after(
-            IO_TIMEOUT,
+    var timeout =
+        new MemberIoTimeout(
             () ->
+                messageHandler.control().filter(ArrayControl::isWaitingForWorkingDisks).isPresent(),
+            elapsed ->
                 halt.accept(
-                    "%s: member I/O has not returned in %d s"
-                        .formatted(what, IO_TIMEOUT.toSeconds())));
+                    "%s: member I/O has not returned in %d s".formatted(what, elapsed.toSeconds())),
+            env);
     try {
       return work.run();
     } finally {
-      timeoutTask.cancel(false);
+      timeout.cancel();
     }
   }
 

@@ -15,6 +15,7 @@ public final class VolumeRules {
           "volume.snapshot",
           "volume.lifecycle",
           "volume.restore",
+          "volume.replica",
           "volume");
 
   private VolumeRules() {}

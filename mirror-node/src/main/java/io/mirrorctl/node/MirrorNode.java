@@ -20,14 +20,17 @@ import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.PoolOverview;
+import io.mirrorctl.node.daemon.ReplicaStatus;
 import io.mirrorctl.node.daemon.SnapshotChange;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.SnapshotName;
 import io.mirrorctl.node.daemon.SnapshotSchedule;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.VolumeCopy;
+import io.mirrorctl.node.daemon.VolumeReplication;
 import io.mirrorctl.node.daemon.VolumeRollback;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
+import io.mirrorctl.node.daemon.inventory.ClientCertificates;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
 import io.mirrorctl.node.image.BackupExport;
 import io.mirrorctl.node.image.EmbeddedCopyClient;
@@ -470,6 +473,93 @@ public final class MirrorNode implements Closeable {
    */
   public void acceptIncompleteRollback(String volume) throws IOException {
     var _ = node.execute(new VolumeRollback.Accept(volume));
+  }
+
+  /**
+   * Returns the secret with which another site can {@link #replicate} a volume. It invalidates the
+   * volume's earlier grant. A standalone node without a TCP address opens port 10809.
+   */
+  public String grantReplica(String volume) throws IOException {
+    return grantReplica(volume, Optional.empty(), List.of());
+  }
+
+  /**
+   * Works like {@link #grantReplica(String)}, with addresses of the form {@code HOST:PORT}.
+   *
+   * @param listen the port that a standalone node opens, if it has none yet
+   * @param addresses where the replica reaches the nodes, or empty for their own addresses
+   */
+  public String grantReplica(String volume, Optional<String> listen, List<String> addresses)
+      throws IOException {
+    try {
+      return ClientCertificates.grant(node::execute, volume, addresses, listen);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw (IOException) new InterruptedIOException("interrupted").initCause(e);
+    }
+  }
+
+  /**
+   * Makes a name a replica of a volume at another site, or changes its settings. The nodes then
+   * receive snapshots automatically, and {@link #scheduleSnapshots} sets how many they keep.
+   *
+   * @throws IOException if the grant does not work, a volume in use has the name, or no pool fits
+   */
+  public VolumeReplication.Following replicate(VolumeReplication.Follow request)
+      throws IOException {
+    return send(request, Option.FORCE, "the force of VolumeReplication.Follow");
+  }
+
+  /**
+   * Waits until a replica has a snapshot that was taken after this call.
+   *
+   * @throws IOException if the attempts have failed for a minute
+   */
+  public ReplicaStatus awaitTransfer(String replica) throws IOException {
+    return node.execute(new VolumeReplication.AwaitTransfer(replica), EmbeddedCopyClient.CLONE);
+  }
+
+  /** Returns this site's replicas, and its volumes that have one. */
+  public List<ReplicaStatus> replications() throws IOException {
+    return node.execute(new NodeRequest.Replications());
+  }
+
+  /** Ends this site's part in the replication of a volume. Received snapshots remain. */
+  public void forgetReplication(String volume) throws IOException {
+    var _ = node.execute(new VolumeReplication.End(volume));
+  }
+
+  /**
+   * Makes a volume refuse all clients until it is promoted, so that its replica can take over.
+   *
+   * @throws ArrayException with the reason {@code PROTECTED} if the volume has a client
+   */
+  public void demote(VolumeReplication.Demote request) throws IOException {
+    var _ =
+        withApiErrorMessages(
+            new ApiOptionNames(
+                Map.of(
+                    Option.FORCE, "the force of VolumeReplication.Demote",
+                    Option.INITIATORS_STOPPED,
+                        "the initiatorsStopped of VolumeReplication.Demote")),
+            () -> node.execute(request));
+  }
+
+  /**
+   * Makes a replica a volume, which is running on this node when this method returns. Unless it is
+   * forced, the volume has every write that the demoted source has flushed.
+   *
+   * @throws ArrayException with the reason {@code PROTECTED} if the promotion would need force
+   */
+  public VolumeReplication.Promoted promote(VolumeReplication.Promote request) throws IOException {
+    return withApiErrorMessages(
+        new ApiOptionNames(
+            Map.of(
+                Option.FORCE,
+                "VolumeReplication.Promote.withForce",
+                Option.NO_UNDO,
+                "the noUndo of VolumeReplication.Promote")),
+        () -> node.execute(request, EmbeddedCopyClient.CLONE));
   }
 
   /**

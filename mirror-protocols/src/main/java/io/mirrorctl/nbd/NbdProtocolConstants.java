@@ -269,6 +269,9 @@ public final class NbdProtocolConstants {
    */
   public static final int OPT_REVOKE = 0x4d52_0072;
 
+  /** Carries one request of a replica; see docs/protocols/replicas.md. */
+  public static final int OPT_REPLICATE = 0x4d52_0080;
+
   // ---- option replies ----------------------------------------------------------------------
 
   public static final int REP_ACK = 1;
@@ -311,6 +314,12 @@ public final class NbdProtocolConstants {
    * text in UTF-8.
    */
   public static final int REP_SHARING = 0x4d52_0070;
+
+  /** A batch for a replica. An empty one shows that the server is still working. */
+  public static final int REP_BATCH = 0x4d52_0080;
+
+  /** The result of a replica's request, which is the last reply. */
+  public static final int REP_RESULT = 0x4d52_0081;
 
   /** The bit that is set in the type of every error reply to an option. */
   public static final int REP_FLAG_ERROR = 1 << 31;

@@ -5,6 +5,8 @@ import com.google.common.base.CharMatcher;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.ClusterFeature;
 import io.mirrorctl.core.env.TextRecordReader;
+import io.mirrorctl.core.format.VolumeLayout;
+import io.mirrorctl.core.pool.ImageBuilds.Base;
 import io.mirrorctl.core.pool.ImageChanges;
 import io.mirrorctl.core.pool.ImageProgress;
 import io.mirrorctl.core.pool.MemberFileName;
@@ -35,7 +37,10 @@ public final class PoolProtocol {
    */
   public static final int OPT_POOL = 0x4d52_0060;
 
-  /** A reply to {@link #OPT_POOL}: the next bytes of the reply's text in UTF-8. */
+  /**
+   * A reply to {@link #OPT_POOL}: the next bytes of the reply's text in UTF-8. An empty part says
+   * that the pool is still working on the request.
+   */
   public static final int REP_POOL = 0x4d52_0060;
 
   private static final String REQUEST = "mirrorctl-pool-request";
@@ -86,7 +91,25 @@ public final class PoolProtocol {
       case PoolRequest.QueryProgress(var id) -> writeImageOperation(text, "image-progress", id);
       case PoolRequest.FinishImage(var id) -> writeImageOperation(text, "finish-image", id);
       case PoolRequest.AbandonImage(var id) -> writeImageOperation(text, "abandon-image", id);
-      case PoolRequest.RemoveImage(var id) -> writeImageOperation(text, "remove-image", id);
+      case PoolRequest.RemoveImage(var id, var ticket) -> {
+        writeImageOperation(text, "remove-image", id);
+        ticket.ifPresent(value -> text.line("ticket", value));
+      }
+      case PoolRequest.PrepareBuild(var id, long size, var base, long growth) -> {
+        writeImageOperation(text, "prepare-build", id);
+        text.line("size", size);
+        switch (base) {
+          case Base.None _ -> {}
+          case Base.Image(var other) -> writeSnapshot(text, other);
+          case Base.Member(var file, long offset) -> {
+            text.line("file", file);
+            text.line("offset", offset);
+          }
+        }
+        text.line("growth", growth);
+      }
+      case PoolRequest.FinishBuild(var id) -> writeImageOperation(text, "finish-build", id);
+      case PoolRequest.DiscardBuild(var id) -> writeImageOperation(text, "discard-build", id);
       case PoolRequest.QueryUse(var id) -> writeImageOperation(text, "image-use", id);
       case PoolRequest.QueryChanges(var id, var other, long from) -> {
         writeImageOperation(text, "image-changes", id);
@@ -174,7 +197,16 @@ public final class PoolProtocol {
       case "image-progress" -> new PoolRequest.QueryProgress(snapshot(lines));
       case "finish-image" -> new PoolRequest.FinishImage(snapshot(lines));
       case "abandon-image" -> new PoolRequest.AbandonImage(snapshot(lines));
-      case "remove-image" -> new PoolRequest.RemoveImage(snapshot(lines));
+      case "remove-image" ->
+          new PoolRequest.RemoveImage(snapshot(lines), optionalAmount(lines, "ticket"));
+      case "prepare-build" ->
+          new PoolRequest.PrepareBuild(
+              snapshot(lines),
+              amount(lines, lines.value("size")),
+              base(lines),
+              lines.number("growth", 0, VolumeLayout.MAX_BYTES));
+      case "finish-build" -> new PoolRequest.FinishBuild(snapshot(lines));
+      case "discard-build" -> new PoolRequest.DiscardBuild(snapshot(lines));
       case "image-use" -> new PoolRequest.QueryUse(snapshot(lines));
       case "image-changes" ->
           new PoolRequest.QueryChanges(
@@ -190,6 +222,14 @@ public final class PoolProtocol {
               amount(lines, lines.value("from")));
       default -> throw lines.invalidLine("the operation is not known");
     };
+  }
+
+  private static Base base(TextRecordReader lines) {
+    if (lines.nextKeyIs("file")) {
+      return new Base.Member(
+          file(lines, "file"), lines.number("offset", 0, VolumeLayout.MAX_BYTES));
+    }
+    return lines.nextKeyIs("snapshot") ? new Base.Image(snapshot(lines)) : new Base.None();
   }
 
   private static SnapshotId snapshot(TextRecordReader lines) {
@@ -241,6 +281,7 @@ public final class PoolProtocol {
         changes.ranges().forEach(range -> text.line("changed", range.start(), range.end()));
       }
       case PoolReply.Cloned(long position) -> text.line("cloned", position);
+      case PoolReply.Prepared(boolean isReady) -> text.line("prepared", isReady ? "yes" : "no");
     }
     return text.toString();
   }
@@ -331,6 +372,9 @@ public final class PoolProtocol {
     }
     if (lines.nextKeyIs("open")) {
       return new PoolReply.Use(lines.parseFlag(lines.value("open"), "yes", "no"));
+    }
+    if (lines.nextKeyIs("prepared")) {
+      return new PoolReply.Prepared(lines.parseFlag(lines.value("prepared"), "yes", "no"));
     }
     if (lines.nextKeyIs("compared")) {
       long end = amount(lines, lines.value("compared"));

@@ -26,4 +26,7 @@ public sealed interface PoolReply {
 
   /** The reply to {@link PoolRequest.QueryChanges}. */
   record Changes(ImageChanges changes) implements PoolReply {}
+
+  /** The reply to {@link PoolRequest.PrepareBuild}. */
+  record Prepared(boolean isReady) implements PoolReply {}
 }

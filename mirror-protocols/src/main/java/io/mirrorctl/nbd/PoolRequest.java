@@ -1,6 +1,7 @@
 package io.mirrorctl.nbd;
 
 import io.mirrorctl.core.env.ClusterFeature;
+import io.mirrorctl.core.pool.ImageBuilds;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.MemberFileSize;
 import io.mirrorctl.core.pool.Pool;
@@ -81,8 +82,25 @@ public record PoolRequest(UUID pool, Optional<NodeIdentity> node, Operation oper
   /** The operation {@link PoolImages#abandon}. */
   public record AbandonImage(SnapshotId id) implements ImageOperation {}
 
-  /** The operation {@link PoolImages#remove}. */
-  public record RemoveImage(SnapshotId id) implements ImageOperation {}
+  /**
+   * The operation {@link PoolImages#remove} or, with a ticket, {@link ImageBuilds#removeCopyIf}.
+   */
+  public record RemoveImage(SnapshotId id, OptionalLong ticket) implements ImageOperation {
+    /** Creates an unconditional removal. */
+    public RemoveImage(SnapshotId id) {
+      this(id, OptionalLong.empty());
+    }
+  }
+
+  /** The operation {@link ImageBuilds#prepareBuild}. */
+  public record PrepareBuild(SnapshotId id, long sizeBytes, ImageBuilds.Base base, long growthBytes)
+      implements ImageOperation {}
+
+  /** The operation {@link ImageBuilds#finishBuild}. */
+  public record FinishBuild(SnapshotId id) implements ImageOperation {}
+
+  /** The operation {@link ImageBuilds#discardBuild}. */
+  public record DiscardBuild(SnapshotId id) implements ImageOperation {}
 
   /** The operation {@link PoolImages#isInUse}. */
   public record QueryUse(SnapshotId id) implements ImageOperation {}

@@ -31,6 +31,26 @@ final class PemFileReader {
 
   private record Block(String label, ByteSource content) {}
 
+  /** PEM text, and the name by which messages refer to it. */
+  record Pem(String name, String text) {
+
+    static Pem read(Path file) throws IOException {
+      try {
+        return new Pem(
+            file.toString(), new String(SizeLimitedFileIo.read(file), StandardCharsets.ISO_8859_1));
+      } catch (NoSuchFileException e) {
+        throw new IOException(file + ": no such file", e);
+      } catch (IOException e) {
+        throw new IOException(file + ": cannot be read: " + e.getMessage(), e);
+      }
+    }
+
+    @Override
+    public String toString() {
+      return name;
+    }
+  }
+
   private PemFileReader() {}
 
   /**
@@ -39,7 +59,7 @@ final class PemFileReader {
    * @throws IOException if there is no certificate or one cannot be read; the message names the
    *     file
    */
-  static List<X509Certificate> certificates(Path file) throws IOException {
+  static List<X509Certificate> certificates(Pem file) throws IOException {
     List<X509Certificate> certificates = new ArrayList<>();
     for (Block block : blocks(file)) {
       if (block.label.equals("CERTIFICATE")) {
@@ -53,7 +73,7 @@ final class PemFileReader {
     return certificates;
   }
 
-  private static X509Certificate certificate(Path file, int number, byte[] bytes)
+  private static X509Certificate certificate(Pem file, int number, byte[] bytes)
       throws IOException {
     try {
       return (X509Certificate)
@@ -71,7 +91,7 @@ final class PemFileReader {
    * @throws IOException if there is no usable key; the message names the file and, for a key in
    *     another format, explains how to convert it
    */
-  static PrivateKey privateKey(Path file) throws IOException {
+  static PrivateKey privateKey(Pem file) throws IOException {
     String foundInstead = "nothing";
     for (Block block : blocks(file)) {
       if (block.label.equals("PRIVATE KEY")) {
@@ -87,7 +107,7 @@ final class PemFileReader {
             .formatted(file, foundInstead, file));
   }
 
-  private static PrivateKey privateKey(Path file, byte[] bytes) throws IOException {
+  private static PrivateKey privateKey(Pem file, byte[] bytes) throws IOException {
     var spec = new PKCS8EncodedKeySpec(bytes);
     for (String algorithm : KEY_ALGORITHMS) {
       try {
@@ -109,7 +129,7 @@ final class PemFileReader {
    * @throws IOException if it does not; the message names both files
    */
   static void checkPair(
-      Path certificateFile, X509Certificate certificate, Path keyFile, PrivateKey key)
+      Pem certificateFile, X509Certificate certificate, Pem keyFile, PrivateKey key)
       throws IOException {
     String algorithm =
         switch (key.getAlgorithm()) {
@@ -137,17 +157,9 @@ final class PemFileReader {
     }
   }
 
-  private static List<Block> blocks(Path file) throws IOException {
-    String text;
-    try {
-      text = new String(SizeLimitedFileIo.read(file), StandardCharsets.ISO_8859_1);
-    } catch (NoSuchFileException e) {
-      throw new IOException(file + ": no such file", e);
-    } catch (IOException e) {
-      throw new IOException(file + ": cannot be read: " + e.getMessage(), e);
-    }
+  private static List<Block> blocks(Pem file) throws IOException {
     List<Block> blocks = new ArrayList<>();
-    Matcher matcher = BLOCK.matcher(text);
+    Matcher matcher = BLOCK.matcher(file.text());
     while (matcher.find()) {
       try {
         blocks.add(

@@ -1,5 +1,6 @@
 package io.mirrorctl.net;
 
+import io.mirrorctl.net.PemFileReader.Pem;
 import java.io.IOException;
 import java.net.Socket;
 import java.nio.file.Path;
@@ -92,6 +93,27 @@ public final class TlsContexts {
   }
 
   /**
+   * Creates a context for a client from texts in PEM format.
+   *
+   * @param name how messages refer to the texts
+   * @param identity the client's private key and certificate
+   */
+  public static SSLContext client(String name, String identity, String authorities)
+      throws IOException {
+    try {
+      var own = new Pem(name, identity);
+      return of(keyManagers(own, own), trustManagers(new Pem(name, authorities)));
+    } catch (GeneralSecurityException e) {
+      throw new IOException("TLS cannot be set up: " + e.getMessage(), e);
+    }
+  }
+
+  /** Returns the certificates of a text in PEM format. */
+  public static List<X509Certificate> certificatesIn(String text) throws IOException {
+    return PemFileReader.certificates(new Pem("the certificates", text));
+  }
+
+  /**
    * Creates a TLS context for a client or a server.
    *
    * @param trust the trust managers, or null to use the Java runtime's trusted authorities
@@ -111,12 +133,12 @@ public final class TlsContexts {
    * @throws IOException if the file is unusable; the message names the file and the problem
    */
   public static X509Certificate certificate(Path file) throws IOException {
-    return PemFileReader.certificates(file).getFirst();
+    return PemFileReader.certificates(Pem.read(file)).getFirst();
   }
 
   /** Returns all certificates in a file, and fails like {@link #certificate}. */
   public static List<X509Certificate> certificates(Path file) throws IOException {
-    return PemFileReader.certificates(file);
+    return PemFileReader.certificates(Pem.read(file));
   }
 
   /** Returns the certificates of a file in PEM format, without any private key in that file. */
@@ -142,7 +164,7 @@ public final class TlsContexts {
    * certificates have expired, because the list can include authorities that are no longer in use.
    */
   public static Instant expiry(Path file) throws IOException {
-    List<X509Certificate> all = PemFileReader.certificates(file);
+    List<X509Certificate> all = PemFileReader.certificates(Pem.read(file));
     List<Instant> expiries =
         all.stream().map(one -> one.getNotAfter().toInstant()).sorted().toList();
     return all.getFirst().getBasicConstraints() < 0 ? expiries.getFirst() : expiries.getLast();
@@ -150,6 +172,11 @@ public final class TlsContexts {
 
   /** Returns key managers that present the given certificate chain to the peer. */
   public static KeyManager[] keyManagers(Path certificates, Path key)
+      throws IOException, GeneralSecurityException {
+    return keyManagers(Pem.read(certificates), Pem.read(key));
+  }
+
+  private static KeyManager[] keyManagers(Pem certificates, Pem key)
       throws IOException, GeneralSecurityException {
     List<X509Certificate> chain = PemFileReader.certificates(certificates);
     PrivateKey privateKey = PemFileReader.privateKey(key);
@@ -170,6 +197,11 @@ public final class TlsContexts {
    * the file.
    */
   public static TrustManager[] trustManagers(Path file)
+      throws IOException, GeneralSecurityException {
+    return trustManagers(Pem.read(file));
+  }
+
+  private static TrustManager[] trustManagers(Pem file)
       throws IOException, GeneralSecurityException {
     KeyStore store = KeyStore.getInstance("PKCS12");
     store.load(null, null);

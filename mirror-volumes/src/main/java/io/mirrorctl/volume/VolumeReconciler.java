@@ -8,12 +8,14 @@ import io.mirrorctl.volume.lifecycle.VolumeDeleter;
 import io.mirrorctl.volume.lifecycle.VolumeGrower;
 import io.mirrorctl.volume.replacement.MemberReplacer;
 import io.mirrorctl.volume.replacement.TrashCollector;
+import io.mirrorctl.volume.replica.Replicas;
 import io.mirrorctl.volume.snapshot.SnapshotReconciler;
 import io.mirrorctl.volume.state.BackgroundSteps;
 import io.mirrorctl.volume.state.MemberView;
 import io.mirrorctl.volume.state.PoolListings;
 import io.mirrorctl.volume.state.PoolSurvey;
 import io.mirrorctl.volume.state.RunningVolume;
+import io.mirrorctl.volume.state.SnapshotInfo;
 import io.mirrorctl.volume.state.VolumeContext;
 import io.mirrorctl.volume.state.VolumeFile;
 import io.mirrorctl.volume.state.VolumeHost;
@@ -71,6 +73,7 @@ public final class VolumeReconciler {
   private final MemberReplacer replacer;
   private final TrashCollector collector;
   private final SnapshotReconciler snapshots;
+  private final Replicas replicas;
   private final BackgroundSteps steps;
   private final ReentrantLock passLock = new ReentrantLock();
   private Map<UUID, Long> unknownSince = Map.of();
@@ -89,7 +92,8 @@ public final class VolumeReconciler {
       FileAdopter adopter,
       MemberReplacer replacer,
       TrashCollector collector,
-      SnapshotReconciler snapshots) {
+      SnapshotReconciler snapshots,
+      Replicas replicas) {
     this.context = context;
     this.records = context.records();
     this.creator = creator;
@@ -99,6 +103,7 @@ public final class VolumeReconciler {
     this.replacer = replacer;
     this.collector = collector;
     this.snapshots = snapshots;
+    this.replicas = replicas;
     this.steps = new BackgroundSteps(context.env());
   }
 
@@ -338,7 +343,8 @@ public final class VolumeReconciler {
             });
       }
     }
-    snapshots.requestSteps(steps, pool -> isRemoved(pool, pools, unknown));
+    List<SnapshotInfo> all = snapshots.requestSteps(steps, pool -> isRemoved(pool, pools, unknown));
+    replicas.requestSteps(steps, all);
     unknownSince = unknown;
   }
 

@@ -9,6 +9,7 @@ import io.mirrorctl.volume.lifecycle.VolumeDeleter;
 import io.mirrorctl.volume.lifecycle.VolumeGrower;
 import io.mirrorctl.volume.replacement.MemberReplacer;
 import io.mirrorctl.volume.replacement.TrashCollector;
+import io.mirrorctl.volume.replica.Replicas;
 import io.mirrorctl.volume.restore.Rollbacks;
 import io.mirrorctl.volume.restore.VolumeCopies;
 import io.mirrorctl.volume.snapshot.SnapshotScheduler;
@@ -56,6 +57,7 @@ public final class Volumes implements AutoCloseable {
   private final SnapshotSchedules schedules;
   private final VolumeCopies copies;
   private final Rollbacks rollbacks;
+  private final Replicas replicas;
   private final VolumeCreator creator;
   private final VolumeDeleter deleter;
   private final VolumeGrower grower;
@@ -76,7 +78,7 @@ public final class Volumes implements AutoCloseable {
     var snapshotRecords = new SnapshotRecords(store.snapshots(), records, host);
     pools = new PoolInventory(host, records, snapshotRecords, env);
     context = new VolumeContext(records, pools, host, env);
-    snapshots = new Snapshots(context, snapshotRecords);
+    snapshots = new Snapshots(context, snapshotRecords, replaceAfter);
     var scheduler = new SnapshotScheduler(context, snapshots);
     schedules = new SnapshotSchedules(context, snapshots, scheduler);
     var collector = new TrashCollector(context);
@@ -86,6 +88,8 @@ public final class Volumes implements AutoCloseable {
     copies = new VolumeCopies(context, creator, snapshots);
     rollbacks = new Rollbacks(context, snapshots, copies);
     grower = new VolumeGrower(context, snapshots);
+    replicas =
+        new Replicas(context, snapshots, snapshotRecords, scheduler, copies, rollbacks, grower);
     adopter = new FileAdopter(context);
     replacer = new MemberReplacer(context, collector, admission, replaceAfter);
     reconciler =
@@ -97,7 +101,8 @@ public final class Volumes implements AutoCloseable {
             adopter,
             replacer,
             collector,
-            snapshots.reconciler(scheduler));
+            snapshots.reconciler(scheduler),
+            replicas);
     reporter = new VolumeReporter(context, replacer, collector, reconciler);
   }
 
@@ -146,6 +151,10 @@ public final class Volumes implements AutoCloseable {
   /** Returns the commands that clone, export and import. */
   public VolumeCopies copies() {
     return copies;
+  }
+
+  public Replicas replicas() {
+    return replicas;
   }
 
   public Rollbacks rollbacks() {

@@ -15,6 +15,7 @@ import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArrayHolder;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.VolumeRollback;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.Closeable;
 import java.io.IOException;
@@ -86,7 +87,7 @@ public final class AttachmentSuspension implements Closeable {
     lockAndLoad(uuid);
     if (state.isPresent()) {
       notes.accept(
-          "an earlier rollback was interrupted; if it had changed any data, the state before it is in the snapshot that it took; see mirrorctl snapshot --list "
+          "an earlier rollback has not restored everything that it stopped; if it had changed any data, the state before it is in the snapshot that it took; see mirrorctl snapshot --list "
               + array);
     }
     Optional<Failover> role =
@@ -157,15 +158,26 @@ public final class AttachmentSuspension implements Closeable {
     }
   }
 
-  /** Restores whatever has been suspended. After a failure, another command can try again. */
-  public void restore() throws IOException, InterruptedException {
+  /**
+   * Restores as much as possible of what has been suspended. After a failure, another command can
+   * try again.
+   *
+   * @param skipFailed whether to give up the mounts and services that fail, with only a note
+   */
+  public void restore(boolean skipFailed) throws IOException, InterruptedException {
     if (state.isEmpty()) {
       return;
     }
     SuspendedAttachment saved = state.get();
+    List<String> failures = List.of();
     try {
+      if (isDemoted()) {
+        notes.accept("it stays out of use until you run mirrorctl promote " + array);
+        return;
+      }
       if (saved.device().isPresent()) {
-        devices.restore(saved.device().get());
+        failures = devices.restore(saved.device().get());
+        failures.forEach(notes);
       }
       if (saved.failover().isPresent()) {
         failover().restore(saved.failover().get());
@@ -183,7 +195,22 @@ public final class AttachmentSuspension implements Closeable {
               .formatted(array, CommandFailure.of(e).text()),
           e);
     }
+    if (!failures.isEmpty() && !skipFailed) {
+      // The record stays, so that undoing the rollback also restores the rest.
+      throw new CommandException(
+          ExitCode.FAILED,
+          "%1$s is attached again, but some mounts or services are missing. Correct the cause or mount them yourself, and run mirrorctl rollback %1$s --reattach; to do without them, run mirrorctl rollback %1$s --reattach --skip-failed"
+              .formatted(array));
+    }
     saved.delete();
+  }
+
+  private boolean isDemoted() throws InterruptedException {
+    try {
+      return node.call(new VolumeRollback.State(array)).demoted();
+    } catch (IOException _) {
+      return false; // The attachment can use another node, and reports its own failure.
+    }
   }
 
   @Override

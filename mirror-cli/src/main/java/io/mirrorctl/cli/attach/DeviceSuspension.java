@@ -6,6 +6,7 @@ import io.mirrorctl.attach.SuspendedAttachment.Device;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.host.SystemdUnitEscaper;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.host.SystemdUnit;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -19,6 +20,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.function.Consumer;
+import java.util.regex.Pattern;
 import java.util.stream.Stream;
 
 /**
@@ -31,6 +33,15 @@ record DeviceSuspension(HostSystem host, String array, Consumer<String> notes, E
 
   /** The dependencies along which systemd propagates a stop. */
   private static final List<String> DEPENDENTS = List.of("RequiredBy", "BoundBy", "ConsistsOf");
+
+  /** The dependencies on units without which a unit is of no use. */
+  private static final List<String> REQUIREMENTS =
+      List.of("Requires", "Requisite", "BindsTo", "PartOf", "Triggers");
+
+  private static final String REQUIRED_PATHS = "RequiresMountsFor";
+
+  /** An element of a list from systemctl, which quotes it as a shell would need it. */
+  private static final Pattern WORD = Pattern.compile("\"((?:[^\"\\\\]|\\\\.)*)\"|\\S+");
 
   /** Describes an attachment, including what an interrupted command has already stopped. */
   Device inspect(AttachmentStateRecord attached, Optional<Device> earlier) throws IOException {
@@ -47,7 +58,7 @@ record DeviceSuspension(HostSystem host, String array, Consumer<String> notes, E
 
   private List<String> activeDependents(Device device) throws IOException {
     List<String> next = new ArrayList<>(device.unit().stream().toList());
-    device.mounts().forEach(mount -> unitOf(mount).ifPresent(next::add));
+    device.mounts().forEach(mount -> unitOf(Path.of(mount.directory())).ifPresent(next::add));
     Set<String> seen = new HashSet<>(next);
     List<String> found = new ArrayList<>();
     for (boolean isRoot = true; !next.isEmpty(); isRoot = false) {
@@ -71,10 +82,10 @@ record DeviceSuspension(HostSystem host, String array, Consumer<String> notes, E
     return found;
   }
 
-  private Optional<String> unitOf(SavedMount mount) {
+  private Optional<String> unitOf(Path directory) {
     try {
       return host.runsSystemd()
-          ? Optional.of(SystemdUnitEscaper.mountUnit(Path.of(mount.directory())))
+          ? Optional.of(SystemdUnitEscaper.mountUnit(directory))
           : Optional.empty();
     } catch (IllegalArgumentException _) {
       return Optional.empty(); // The path is too long for a unit.
@@ -89,7 +100,13 @@ record DeviceSuspension(HostSystem host, String array, Consumer<String> notes, E
     }
   }
 
-  void restore(Device device) throws IOException, InterruptedException {
+  /**
+   * Attaches the array, and restores every mount and service that can be restored.
+   *
+   * @return what is still missing, and why
+   * @throws IOException if the array cannot be attached
+   */
+  List<String> restore(Device device) throws IOException, InterruptedException {
     if (AttachmentStateRecord.find(array).isEmpty()) {
       if (device.unit().isPresent()) {
         // A command that was killed may have left the unit active without its device.
@@ -102,26 +119,123 @@ record DeviceSuspension(HostSystem host, String array, Consumer<String> notes, E
         AttachmentStateRecord.find(array)
             .filter(one -> one.device().isPresent())
             .orElseThrow(() -> new IOException("the device is being removed"));
+    return restoreUsers(
+        device,
+        new Mounter() {
+          @Override
+          public boolean isMounted(Path directory) throws IOException {
+            return attached.mounts().contains(directory);
+          }
+
+          @Override
+          public void mount(SavedMount mount) throws IOException {
+            mount.mount(attached, notes);
+          }
+        });
+  }
+
+  /** The mounts of the attached device. */
+  interface Mounter {
+    boolean isMounted(Path directory) throws IOException;
+
+    void mount(SavedMount mount) throws IOException;
+  }
+
+  /** Implements {@link #restore} for a device that exists. */
+  List<String> restoreUsers(Device device, Mounter mounter) throws IOException {
+    List<String> failures = new ArrayList<>();
+    List<Path> missing = new ArrayList<>();
     for (SavedMount mount : device.mounts()) {
-      if (attached.mounts().contains(Path.of(mount.directory()))) {
+      Path directory = Path.of(mount.directory());
+      if (mounter.isMounted(directory)) {
         continue;
       }
-      Optional<String> unit = device.unit().flatMap(_ -> unitOf(mount));
+      // Without its source, a bind mount would show the directory beneath the mount point.
+      Optional<String> failure =
+          missing.stream().filter(mount::needs).findFirst().map(other -> "it needs " + other);
+      if (failure.isEmpty()) {
+        failure = tryMount(device, mount, mounter);
+      }
+      if (failure.isPresent()) {
+        missing.add(directory);
+        failures.add("%s is not mounted, because %s".formatted(directory, failure.get()));
+      }
+    }
+    failures.addAll(startServices(device.services(), missing));
+    return failures;
+  }
+
+  /** Returns the reason if the mount fails. */
+  private Optional<String> tryMount(Device device, SavedMount mount, Mounter mounter) {
+    try {
+      Optional<String> unit = device.unit().flatMap(_ -> unitOf(Path.of(mount.directory())));
       if (unit.isPresent() && !host.systemd().property(unit.get(), "FragmentPath").isEmpty()) {
         apply("start", List.of(unit.get()));
       } else {
-        mount.mount(attached.device().orElseThrow());
+        mounter.mount(mount);
       }
+      return Optional.empty();
+    } catch (IOException e) {
+      return Optional.of(CommandFailure.of(e).text());
     }
-    List<String> services = new ArrayList<>();
-    for (SystemdUnit unit : host.systemd().show(device.services(), "LoadState")) {
+  }
+
+  /** Starts the services that need none of the missing mounts, and returns the failures. */
+  private List<String> startServices(List<String> names, List<Path> missing) throws IOException {
+    List<SystemdUnit> services = new ArrayList<>();
+    String[] properties =
+        Stream.concat(Stream.of("LoadState", REQUIRED_PATHS), REQUIREMENTS.stream())
+            .toArray(String[]::new);
+    for (SystemdUnit unit : host.systemd().show(names, properties)) {
       if (unit.get("LoadState").equals("loaded")) {
-        services.add(unit.name());
+        services.add(unit);
       } else {
         notes.accept(unit.name() + " stays stopped, because it was transient or has been removed");
       }
     }
-    apply("start", services);
+    List<String> failures = new ArrayList<>();
+    for (Path directory : missing) {
+      for (SystemdUnit unit : usersOf(directory, services)) {
+        services.remove(unit);
+        failures.add("%s stays stopped, because it needs %s".formatted(unit.name(), directory));
+      }
+    }
+    try {
+      // systemctl starts the other units even if one fails.
+      apply("start", services.stream().map(SystemdUnit::name).toList());
+    } catch (IOException e) {
+      failures.add(CommandFailure.of(e).text());
+    }
+    return failures;
+  }
+
+  /**
+   * Returns the services that need a mount, directly or through each other. systemd itself would
+   * start some of them, because it enforces {@code RequiresMountsFor} only for a configured mount.
+   */
+  private List<SystemdUnit> usersOf(Path directory, List<SystemdUnit> services) {
+    Set<String> down = new HashSet<>(unitOf(directory).stream().toList());
+    int known;
+    do {
+      known = down.size();
+      for (SystemdUnit unit : services) {
+        if (requiredPaths(unit).anyMatch(path -> path.startsWith(directory))
+            || REQUIREMENTS.stream()
+                .flatMap(property -> unit.units(property).stream())
+                .anyMatch(down::contains)) {
+          down.add(unit.name());
+        }
+      }
+    } while (down.size() > known);
+    return services.stream().filter(unit -> down.contains(unit.name())).toList();
+  }
+
+  private static Stream<Path> requiredPaths(SystemdUnit unit) {
+    return WORD.matcher(unit.get(REQUIRED_PATHS))
+        .results()
+        .map(word ->
+            word.group(1) == null ? word.group() : word.group(1).replaceAll("\\\\(.)", "$1"))
+        .map(Path::of);
   }
 
   private void apply(String action, List<String> units) throws IOException {

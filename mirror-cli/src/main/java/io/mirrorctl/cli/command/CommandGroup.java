@@ -12,11 +12,14 @@ import io.mirrorctl.cli.command.array.AssembleCommand;
 import io.mirrorctl.cli.command.array.CheckCommand;
 import io.mirrorctl.cli.command.array.CreateCommand;
 import io.mirrorctl.cli.command.array.DeleteCommand;
+import io.mirrorctl.cli.command.array.DemoteCommand;
 import io.mirrorctl.cli.command.array.ExportCommand;
 import io.mirrorctl.cli.command.array.GrowCommand;
 import io.mirrorctl.cli.command.array.MemberCommands;
+import io.mirrorctl.cli.command.array.PromoteCommand;
 import io.mirrorctl.cli.command.array.RepairCommand;
 import io.mirrorctl.cli.command.array.ReplaceCommand;
+import io.mirrorctl.cli.command.array.ReplicateCommand;
 import io.mirrorctl.cli.command.array.RollbackCommand;
 import io.mirrorctl.cli.command.array.SnapshotCommand;
 import io.mirrorctl.cli.command.array.StatusCommand;
@@ -64,6 +67,9 @@ public enum CommandGroup {
       GrowCommand.class,
       SnapshotCommand.class,
       RollbackCommand.class,
+      ReplicateCommand.class,
+      PromoteCommand.class,
+      DemoteCommand.class,
       ExportCommand.class,
       DeleteCommand.class,
       CheckCommand.class,

@@ -9,6 +9,7 @@ import com.google.common.net.InetAddresses;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.host.CertificateAuthority;
 import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.nio.file.Files;

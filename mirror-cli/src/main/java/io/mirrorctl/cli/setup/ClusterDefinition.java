@@ -13,6 +13,7 @@ import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.cluster.ZooKeeperLocation;
+import io.mirrorctl.node.host.CertificateAuthority;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.ArrayList;

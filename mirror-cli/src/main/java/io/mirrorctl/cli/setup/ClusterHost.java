@@ -6,6 +6,8 @@ import com.fasterxml.jackson.annotation.JsonInclude;
 import com.google.common.net.InetAddresses;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.MovedHosts;
+import io.mirrorctl.node.host.CertificateAuthority;
+import java.io.IOException;
 import java.net.InetAddress;
 import java.util.ArrayList;
 import java.util.List;
@@ -126,5 +128,13 @@ record ClusterHost(
       }
     }
     return new ClusterHost(name, address, serverId, kept);
+  }
+
+  /**
+   * Returns a new private key and its certificate in PEM format. The certificate includes the
+   * host's earlier addresses, because clients verify it against the address in their URL.
+   */
+  String newIdentity(CertificateAuthority authority) throws IOException {
+    return authority.issue(name(), List.of(name()), allAddresses());
   }
 }

@@ -6,6 +6,7 @@ import static io.mirrorctl.node.daemon.health.KeyRecord.PASSES;
 import com.google.common.collect.ImmutableSortedMap;
 import com.google.common.collect.Maps;
 import io.mirrorctl.node.daemon.health.KeyRecord;
+import io.mirrorctl.node.host.CertificateAuthority;
 import java.io.IOException;
 import java.util.Collection;
 import java.util.List;

@@ -9,6 +9,7 @@ import io.mirrorctl.nbd.NbdTls;
 import io.mirrorctl.net.MovedHosts;
 import io.mirrorctl.node.daemon.ControlSocketJsonSettings;
 import io.mirrorctl.node.daemon.inventory.VersionedJsonCodec;
+import io.mirrorctl.node.host.CertificateAuthority;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.ArrayList;

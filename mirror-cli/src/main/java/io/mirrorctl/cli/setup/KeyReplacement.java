@@ -103,7 +103,7 @@ final class KeyReplacement {
         cluster.with(next),
         next.authority().equals(keys.authority())
             ? settings.identity()
-            : next.authority().issue(settings.self()));
+            : settings.self().newIdentity(next.authority()));
   }
 
   private boolean wasInterrupted(HostSetupSettings settings, boolean mustKnow)
@@ -250,7 +250,7 @@ final class KeyReplacement {
     }
     if (inPass) {
       lines.add(
-          "The key is replaced, and no host accepts the old one. Delete all copies of the cluster file, and replace generated CHAP secrets with mirrorctl target secret.");
+          "The key is replaced, and no host accepts the old one. Delete all copies of the cluster file, and replace generated CHAP secrets with mirrorctl target secret. Give any replicas of this site new grants.");
     }
     for (String name : reported.exposingHosts()) {
       lines.add(

@@ -4,6 +4,7 @@ import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.host.CertificateAuthority;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.LinkedHashSet;

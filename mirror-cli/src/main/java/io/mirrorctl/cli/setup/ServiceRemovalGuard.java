@@ -164,7 +164,7 @@ record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node
     if (!snapshots.isEmpty()) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          "the last available copy of %s is in %s, and snapshots cannot be moved; save what you need with mirrorctl export VOLUME@NAME FILE, and remove each with mirrorctl delete VOLUME@NAME --force"
+          "the last available copy of %s is in %s; move the snapshots to other pools with mirrorctl replace --pool POOL --wait, or save them with mirrorctl export VOLUME@NAME FILE before you delete them"
                   .formatted(PoolOverview.abbreviate(snapshots), String.join(" and ", labels))
               + alternative);
     }
@@ -178,7 +178,9 @@ record ServiceRemovalGuard(HostSystem host, HostNetwork network, NodeClient node
   }
 
   private static boolean isFinishedImage(String name) {
-    return ImageFileName.tryParse(name).filter(file -> !file.temporary()).isPresent();
+    return ImageFileName.tryParse(name)
+        .filter(file -> !file.temporary() && !file.isPartial())
+        .isPresent();
   }
 
   private static boolean hasFile(HostPools.Entry pool, Predicate<String> name) throws IOException {

@@ -3,6 +3,7 @@ package io.mirrorctl.cli.setup;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.net.MovedHosts;
+import io.mirrorctl.node.host.CertificateAuthority;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;

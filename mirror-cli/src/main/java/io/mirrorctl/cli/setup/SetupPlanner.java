@@ -14,6 +14,7 @@ import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.disks.DiskOpener;
 import io.mirrorctl.node.daemon.disks.OpenDiskSet;
 import io.mirrorctl.node.daemon.disks.PersistentDeviceNameResolver;
+import io.mirrorctl.node.host.CertificateAuthority;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -88,7 +89,7 @@ record SetupPlanner(
             self.name(),
             Optional.of(cluster),
             identity.isEmpty()
-                ? cluster.authority().issue(self)
+                ? self.newIdentity(cluster.authority())
                 : CertificateAuthority.withPublicKey(identity),
             witness,
             disks);

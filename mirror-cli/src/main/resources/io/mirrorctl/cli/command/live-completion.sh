@@ -46,7 +46,7 @@ function _mirrorctl_live() {
     @ARRAYS@) kind=arrays ;;
     @DISKS@) kind=disks ;;
     @NODES@) kind=nodes ;;
-    export:0) kind=snapshots ;;
+    export:0 | delete:[1-9]*) kind=snapshots ;;
     snapshot:0) kind=volumes ;;
   esac
   case "$at" in

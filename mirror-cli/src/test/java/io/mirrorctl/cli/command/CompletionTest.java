@@ -93,6 +93,7 @@ class CompletionTest {
   @Test
   void aSnapshotIsCompletedFromTheAtSignWhereBashSplitsIt() throws Exception {
     assertThat(complete("delete", "vol0", "@", "m")).containsExactly("@monday");
+    assertThat(complete("delete", "a", "@", "b", "vol0", "@", "m")).containsExactly("@monday");
     assertThat(complete("snapshot", "")).containsExactly("vol0");
   }
 

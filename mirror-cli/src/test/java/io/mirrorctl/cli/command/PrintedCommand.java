@@ -321,6 +321,7 @@ final class PrintedCommand {
         words.subList(socket, socket + 2).clear();
       }
       words.remove("--reconnect"); // With this option, monitor would wait for a node.
+      words.replaceAll(word -> word.equals("-") ? "/nonexistent/input" : word); // Or for input.
       words.addAll(List.of("--socket", "/nonexistent/node.sock"));
     } else if (command == null || !(command.getCommand() instanceof HelpCommand)) {
       return Optional.empty();

@@ -195,7 +195,7 @@ class WireTextsTest {
   void theStatesKeepTheirJsonValues() {
     assertThat(words(ReportedState.OfArray.values()))
         .isEqualTo(
-            "clean active resyncing degraded recovering failed halted path-lost waiting incomplete");
+            "clean active resyncing degraded recovering failed halted path-lost waiting incomplete demoted");
     assertThat(words(ReportedState.OfSlot.values())).isEqualTo("active needs-takeover");
     assertThat(words(ReportedState.OfSync.values()))
         .isEqualTo("resync recovery check repair checksums");

@@ -9,6 +9,7 @@ import static org.assertj.core.api.Assertions.assertThatIOException;
 import com.google.common.base.Splitter;
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.node.daemon.inventory.VersionedJsonCodec;
+import io.mirrorctl.node.host.CertificateAuthority;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;

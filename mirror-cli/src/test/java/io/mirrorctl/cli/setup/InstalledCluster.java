@@ -5,6 +5,7 @@ import io.mirrorctl.cli.host.FakeSystemd;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.PlainClientQuery.Report;
+import io.mirrorctl.node.host.CertificateAuthority;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.List;

@@ -32,6 +32,7 @@ import io.mirrorctl.node.daemon.PoolConfig;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.VolumeConfig;
+import io.mirrorctl.node.host.CertificateAuthority;
 import java.io.IOException;
 import java.io.PrintWriter;
 import java.io.RandomAccessFile;

@@ -22,6 +22,7 @@ import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.WantedArray;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
+import io.mirrorctl.node.host.CertificateAuthority;
 import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.io.PrintWriter;
@@ -478,7 +479,7 @@ class SetupCommandTest {
     String issued = Files.readString(h1.path(IDENTITY));
 
     ClusterHost moved = ClusterDefinition.read(h1.path(CLUSTER)).host("h1").orElseThrow();
-    Files.writeString(h1.path(IDENTITY), CertificateAuthority.create().issue(moved));
+    Files.writeString(h1.path(IDENTITY), moved.newIdentity(CertificateAuthority.create()));
     h1.setupWithoutChanges(4, move);
 
     Files.writeString(h1.path(IDENTITY), issued);

@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.base.Splitter;
 import io.mirrorctl.cli.host.FakeSystemd;
+import io.mirrorctl.node.host.CertificateAuthority;
 import java.nio.file.Path;
 import java.security.KeyFactory;
 import java.security.interfaces.ECPrivateKey;
@@ -29,7 +30,7 @@ class SetupFileRefresherTest {
     var cluster =
         new ClusterDefinition(
             "lab", 1, false, List.of(self), Optional.empty(), CertificateAuthority.create());
-    String identity = cluster.authority().issue(self);
+    String identity = self.newIdentity(cluster.authority());
     FakeSystemd current = install("current", cluster, identity);
     FakeSystemd old = install("old", cluster, withoutPublicKey(identity));
     Map<Path, String> before = old.files();

@@ -19,6 +19,7 @@ import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.HostShutdownReadiness;
 import io.mirrorctl.node.daemon.HostShutdownReadiness.Reason;
 import io.mirrorctl.node.daemon.Severity;
+import io.mirrorctl.node.host.CertificateAuthority;
 import java.io.IOException;
 import java.io.PrintWriter;
 import java.io.StringWriter;
@@ -238,7 +239,7 @@ class TlsRolloutTest {
     cluster =
         new ClusterDefinition(
             "lab", 1, false, hosts, Optional.empty(), CertificateAuthority.create());
-    identity = cluster.authority().issue(hosts.getFirst());
+    identity = hosts.getFirst().newIdentity(cluster.authority());
   }
 
   @BeforeEach

@@ -108,6 +108,12 @@ public interface ArrayControl {
   boolean isSilent(int number);
 
   /**
+   * Returns whether requests are waiting for disks, and each of those disks has completed a request
+   * within the disk timeout. Disks that are being added count too. May be called from any thread.
+   */
+  boolean isWaitingForWorkingDisks();
+
+  /**
    * Returns the {@linkplain #isSilent silent} members that have already failed on this node, but
    * about which the other nodes have not been asked yet.
    */

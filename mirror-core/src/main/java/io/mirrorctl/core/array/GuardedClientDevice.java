@@ -108,7 +108,7 @@ final class GuardedClientDevice implements BlockDevice {
   @Override
   public boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
     // The caller falls back to the blocking method, which reports the refusal.
-    return !flag.isSet() && device.start(batch, offset, buffer, transfer);
+    return !flag.refusesClients() && device.start(batch, offset, buffer, transfer);
   }
 
   /** Does nothing, because the array's owner stops the array. */

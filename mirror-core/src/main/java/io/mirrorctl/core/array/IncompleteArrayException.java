@@ -6,8 +6,8 @@ import io.mirrorctl.core.env.Api;
 import io.mirrorctl.core.env.Internal;
 
 /**
- * Signals that an array has refused a client because a rollback is running or was interrupted. The
- * request has not been executed. Its kind is {@link IoFailure#BUSY}.
+ * Signals that an array has refused a client because a rollback is running or was interrupted, or
+ * because it is demoted. The request has not been executed. Its kind is {@link IoFailure#BUSY}.
  *
  * <p>The array will have other data afterwards, so discard anything that was read from it earlier.
  */

@@ -4,13 +4,15 @@ import io.mirrorctl.core.array.internal.io.ArrayIoPath;
 import io.mirrorctl.core.array.internal.membership.ArrayAccessMode;
 import io.mirrorctl.core.array.internal.membership.MemberSetManager;
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.format.DataFlags;
 import java.io.IOException;
 import java.util.Optional;
 
 /**
  * The flag in the superblocks that marks an array's data as a possible mixture of two states, from
  * before the first write of a rollback until after its last. A flagged array runs and heals, but
- * serves no client; see "The incomplete flag" in docs/protocols/array.md.
+ * serves no client; see "The incomplete flag" in docs/protocols/array.md. The same applies to the
+ * flag of a volume that has been demoted in favour of its replica.
  *
  * <p>Threading: any thread. Failure: after an exception from {@link #set} or {@link #clear}, the
  * disks may have either state.
@@ -57,6 +59,25 @@ public final class IncompleteFlag {
     members.change(set -> set.withDataIncomplete(false));
   }
 
+  /** Returns whether the array is demoted, without any I/O. */
+  public boolean isDemoted() {
+    return members.current().flags().demoted();
+  }
+
+  /** Sets or clears the demoted flag, under the rules of {@link #set}. */
+  public void setDemoted(boolean demoted) throws IOException {
+    access.checkWritable();
+    if (demoted) {
+      ioPath.flush();
+    }
+    members.change(current -> current.withDemoted(demoted));
+  }
+
+  /** Returns whether either flag is set, without any I/O. */
+  public boolean refusesClients() {
+    return !members.current().flags().equals(DataFlags.NONE);
+  }
+
   /**
    * Refuses an action while the flag is set.
    *
@@ -66,14 +87,19 @@ public final class IncompleteFlag {
     members.current().checkDataComplete(action);
   }
 
-  /** Returns the reason for refusing clients, if the flag is set. */
+  /** Returns the reason for refusing clients, if either flag is set. */
   public Optional<String> clientRefusal() {
+    if (isDemoted()) {
+      return Optional.of(
+          "%1$s cannot be used, because it is demoted; use it at the other site, or run mirrorctl promote %1$s"
+              .formatted(access.name()));
+    }
     return isSet()
         ? Optional.of(IncompleteArrayException.describe(access.name(), "be used"))
         : Optional.empty();
   }
 
-  /** Refuses a client while the flag is set. */
+  /** Refuses a client while either flag is set. */
   public void admitClient() throws IncompleteArrayException {
     Optional<String> refusal = clientRefusal();
     if (refusal.isPresent()) {
@@ -81,7 +107,9 @@ public final class IncompleteFlag {
     }
   }
 
-  /** Returns a view of one of the array's devices that refuses requests while the flag is set. */
+  /**
+   * Returns a view of one of the array's devices that refuses requests while either flag is set.
+   */
   public BlockDevice guard(BlockDevice device) {
     return new GuardedClientDevice(device, this);
   }

@@ -680,7 +680,7 @@ public final class Members {
                     ? new MirrorLeg(leg.member(), active.indexOf(leg), leg.state())
                     : leg)
             .collect(ImmutableList.toImmutableList());
-    return new MemberSet(moved, count, set.sizeSectors(), set.events(), set.isDataIncomplete());
+    return new MemberSet(moved, count, set.sizeSectors(), set.events(), set.flags());
   }
 
   /**

@@ -1,5 +1,7 @@
 package io.mirrorctl.core.block;
 
+import com.google.common.base.Splitter;
+import com.google.common.collect.Iterables;
 import com.google.common.primitives.Ints;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -11,6 +13,10 @@ import java.util.stream.Stream;
 
 /** The disks below a file system, as sysfs describes them. No method accesses the disks. */
 public final class BackingDisks {
+  private static final int STAT_READS = 0;
+  private static final int STAT_WRITES = 4;
+  private static final int STAT_DISCARDS = 11;
+
   private final String number;
   private final Path device;
 
@@ -60,6 +66,30 @@ public final class BackingDisks {
       return bytes == null ? SectorRange.SECTOR_BYTES : bytes;
     } catch (IOException e) {
       return SectorRange.SECTOR_BYTES;
+    }
+  }
+
+  /** Returns whether the file system's device seeks, which is assumed unless it denies it. */
+  public boolean isRotating() {
+    try {
+      return !Files.readString(whole(device).resolve("queue/rotational")).strip().equals("0");
+    } catch (IOException e) {
+      return true;
+    }
+  }
+
+  /** Returns how many requests the file system's device has completed, or 0 if that is unknown. */
+  public long completedRequests() {
+    try {
+      List<String> fields =
+          Splitter.on(' ')
+              .omitEmptyStrings()
+              .splitToList(Files.readString(device.resolve("stat")).strip());
+      return Long.parseLong(fields.get(STAT_READS))
+          + Long.parseLong(fields.get(STAT_WRITES))
+          + Long.parseLong(Iterables.get(fields, STAT_DISCARDS, "0"));
+    } catch (IOException e) {
+      return 0;
     }
   }
 

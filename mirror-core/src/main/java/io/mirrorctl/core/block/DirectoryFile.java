@@ -29,7 +29,7 @@ public final class DirectoryFile implements Closeable {
   private final int descriptor;
   private final String name;
 
-  private DirectoryFile(int descriptor, String name) {
+  DirectoryFile(int descriptor, String name) {
     this.descriptor = descriptor;
     this.name = name;
   }

@@ -18,6 +18,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
+import org.jspecify.annotations.Nullable;
 
 /**
  * A regular file or block device on this host.
@@ -64,6 +65,7 @@ public final class FileDevice implements KernelDisk {
   private final BlockingPolicy blockingPolicy;
   private final BlockingFileIo io;
   private final PartialWriteLock partialWriteLock;
+  private final ChangeWatch changeWatch = new ChangeWatch();
   private final FlushFailureTracker flushFailures;
   private final BlockSizes sizes;
   private final ThinProvisioningOperations provisioning;
@@ -216,7 +218,8 @@ public final class FileDevice implements KernelDisk {
   @Override
   public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
     int fd = beginWrite("write", offset, from.remaining(), MAX_REQUEST_BYTES);
-    try (var _ = partialWriteLock.acquire(offset, from.remaining())) {
+    try (var _ = changeWatch.begin(offset, from.remaining());
+        var _ = partialWriteLock.acquire(offset, from.remaining())) {
       io.write(fd, from, offset, options.contains(WriteOption.DURABLE));
     } finally {
       descriptor.leave();
@@ -248,9 +251,7 @@ public final class FileDevice implements KernelDisk {
       return false;
     }
     PartialWriteLock.Hold hold =
-        transfer.isWrite()
-            ? partialWriteLock.tryAcquire(offset, bytes)
-            : PartialWriteLock.NOT_NEEDED;
+        transfer.isWrite() ? tryAdmitWrite(offset, bytes) : PartialWriteLock.NOT_NEEDED;
     if (hold == null) {
       descriptor.leave();
       return false;
@@ -283,6 +284,23 @@ public final class FileDevice implements KernelDisk {
       descriptor.leave();
     }
     return added;
+  }
+
+  /** Admits an asynchronous write, or returns null if it would have to wait. */
+  private PartialWriteLock.@Nullable Hold tryAdmitWrite(long offset, int bytes) {
+    ChangeWatch.Change change = changeWatch.tryBegin(offset, bytes);
+    if (change == null) {
+      return null;
+    }
+    PartialWriteLock.Hold hold = partialWriteLock.tryAcquire(offset, bytes);
+    if (hold == null) {
+      change.close();
+      return null;
+    }
+    return () -> {
+      hold.close();
+      change.close();
+    };
   }
 
   /** A write to a truncated file stays unfinished, and its blocking retry reports the failure. */
@@ -371,7 +389,7 @@ public final class FileDevice implements KernelDisk {
   @Override
   public void discard(long offset, long length, Set<WriteOption> options) throws IOException {
     int fd = beginWrite("discard", offset, length, Long.MAX_VALUE);
-    try {
+    try (var _ = changeWatch.begin(offset, length)) {
       long end = offset + length;
       for (long at = offset; at < end; at = endOfPiece(at, end)) {
         discard(fd, at, endOfPiece(at, end) - at);
@@ -402,7 +420,7 @@ public final class FileDevice implements KernelDisk {
   @Override
   public void writeZeroes(long offset, long length, Set<WriteOption> options) throws IOException {
     int fd = beginWrite("write zeroes of", offset, length, Long.MAX_VALUE);
-    try {
+    try (var _ = changeWatch.begin(offset, length)) {
       long end = offset + length;
       for (long at = offset; at < end; at = endOfPiece(at, end)) {
         zero(fd, at, endOfPiece(at, end) - at, options);
@@ -457,6 +475,44 @@ public final class FileDevice implements KernelDisk {
     } finally {
       descriptor.leave();
     }
+  }
+
+  /** Makes a range share the blocks of another file, without announcing that as a change. */
+  void cloneFrom(FileDevice source, long sourceOffset, long offset, long length)
+      throws IOException {
+    int fd = beginWrite("clone", offset, length, Long.MAX_VALUE);
+    try {
+      // The descriptor is only lent, and stays open.
+      source.cloneTo(new DirectoryFile(fd, name), sourceOffset, offset, length);
+    } finally {
+      descriptor.leave();
+    }
+  }
+
+  /** Returns the first page of the extents of a regular file, cut to the given range. */
+  public List<MappedExtent> map(long offset, long length) throws IOException {
+    return map(offset, length, MappedExtent.PAGE_EXTENTS);
+  }
+
+  /** Works like {@link #map(long, long)}, with a page of the given number of extents. */
+  public List<MappedExtent> map(long offset, long length, int limit) throws IOException {
+    int fd = beginRequest("mapping", offset, length, Long.MAX_VALUE);
+    try {
+      return MappedExtent.read(fd, name, offset, length, limit, false).stream()
+          .map(extent -> extent.from(offset).until(offset + length))
+          .toList();
+    } finally {
+      descriptor.leave();
+    }
+  }
+
+  /** Returns the number of writes, zeroings and discards that have begun. */
+  public long changes() {
+    return changeWatch.changes();
+  }
+
+  ChangeWatch changeWatch() {
+    return changeWatch;
   }
 
   @Override

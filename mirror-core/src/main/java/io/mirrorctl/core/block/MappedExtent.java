@@ -32,17 +32,24 @@ public record MappedExtent(long offset, long address, long length, int flags) {
   private static final long HEADER_AT_CAPACITY = 24;
   private static final long EXTENT_BYTES = 56;
   private static final long EXTENT_AT_FLAGS = 40;
-  private static final int PAGE_EXTENTS = 4096;
+  static final int PAGE_EXTENTS = 4096;
 
   /** Returns the next page of a file's extents. The first one can begin before the offset. */
   static List<MappedExtent> read(int descriptor, String name, long offset, boolean sync)
       throws DeviceException {
+    return read(descriptor, name, offset, Long.MAX_VALUE - offset, PAGE_EXTENTS, sync);
+  }
+
+  /** Returns at most {@code limit} of the extents that overlap a range. */
+  static List<MappedExtent> read(
+      int descriptor, String name, long offset, long length, int limit, boolean sync)
+      throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {
-      MemorySegment map = arena.allocate(HEADER_BYTES + PAGE_EXTENTS * EXTENT_BYTES, Long.BYTES);
+      MemorySegment map = arena.allocate(HEADER_BYTES + limit * EXTENT_BYTES, Long.BYTES);
       map.set(JAVA_LONG, 0, offset);
-      map.set(JAVA_LONG, HEADER_AT_LENGTH, Long.MAX_VALUE - offset);
+      map.set(JAVA_LONG, HEADER_AT_LENGTH, length);
       map.set(JAVA_INT, HEADER_AT_FLAGS, sync ? FIEMAP_FLAG_SYNC : 0);
-      map.set(JAVA_INT, HEADER_AT_CAPACITY, PAGE_EXTENTS);
+      map.set(JAVA_INT, HEADER_AT_CAPACITY, limit);
       int result = Libc.ioctl(descriptor, FS_IOC_FIEMAP, map);
       if (result < 0) {
         throw Errno.exception(result, "mapping the extents of " + name);
@@ -76,6 +83,24 @@ public record MappedExtent(long offset, long address, long length, int flags) {
     return (flags & UNWRITTEN) != 0;
   }
 
+  /** Returns whether the storage at the extent's address holds its data. */
+  public boolean isWritten() {
+    return (flags & ~SHARED) == 0;
+  }
+
+  /** Counts the extents that continue their predecessor in the file, but not on the disk. */
+  public static int jumps(List<MappedExtent> extents) {
+    int jumps = 0;
+    for (int i = 1; i < extents.size(); i++) {
+      MappedExtent previous = extents.get(i - 1);
+      MappedExtent extent = extents.get(i);
+      if (previous.end() == extent.offset && previous.address + previous.length != extent.address) {
+        jumps++;
+      }
+    }
+    return jumps;
+  }
+
   /**
    * Returns whether this extent and that of another file have the same storage where they overlap.
    */
@@ -90,5 +115,10 @@ public record MappedExtent(long offset, long address, long length, int flags) {
     return start <= offset
         ? this
         : new MappedExtent(start, address + start - offset, end() - start, flags);
+  }
+
+  /** Returns the part before the given offset, which must be after the start. */
+  public MappedExtent until(long end) {
+    return end >= end() ? this : new MappedExtent(offset, address, end - offset, flags);
   }
 }

@@ -1,5 +1,8 @@
 package io.mirrorctl.core.block;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.google.common.hash.Hashing;
 import java.io.Closeable;
 import java.io.File;
 import java.io.IOException;
@@ -26,6 +29,7 @@ public final class OpenDirectory implements Closeable {
   private static final long XFS_IOC_FSGEOMETRY_V4 = 0x8070587cL;
   private static final int XFS_GEOMETRY_BYTES = 112;
   private static final int XFS_GEOMETRY_AT_FLAGS = 92;
+  private static final int XFS_FLAG_RMAPBT = 1 << 19;
   private static final int XFS_FLAG_REFLINK = 1 << 20;
 
   private static final long XFS_IOC_FREE_EOFBLOCKS = 0x8080583aL;
@@ -115,6 +119,24 @@ public final class OpenDirectory implements Closeable {
     check(Libc.flock(descriptor), "locking ");
   }
 
+  /**
+   * Takes the lock of a name until this instance is closed, unless another instance in any process
+   * has it. Two that try at the same moment can both fail. The lock is independent of {@link
+   * #lock}.
+   */
+  public boolean tryLock(String key) throws DeviceException {
+    // A directory cannot have write locks, so each user announces itself, and then looks for
+    // others.
+    long offset = Hashing.sha256().hashString(key, UTF_8).asLong() >>> 2;
+    check(Libc.setLock(descriptor, Libc.LOCK_READ, offset, 1), "locking ");
+    int conflict = Libc.wouldConflict(descriptor, Libc.LOCK_WRITE, offset, 1);
+    if (conflict != 0) {
+      Libc.setLock(descriptor, Libc.LOCK_NONE, offset, 1);
+    }
+    check(conflict, "locking ");
+    return conflict == 0;
+  }
+
   /** Makes the creation, renaming and removal of entries durable. */
   public void flush() throws DeviceException {
     check(Libc.fsync(descriptor), "fsync of ");
@@ -166,6 +188,18 @@ public final class OpenDirectory implements Closeable {
     }
   }
 
+  /**
+   * Waits until the kernel has read the extents of a regular file, which XFS otherwise does during
+   * the first request. Errors are left for that request to report.
+   */
+  public void loadExtents(String entry) {
+    int fd = Libc.open(resolve(entry), Libc.O_RDONLY);
+    if (fd >= 0) {
+      long _ = Libc.lseek(fd, 0, Libc.SEEK_DATA);
+      Libc.close(fd);
+    }
+  }
+
   /** Measures the space of the directory's file system. */
   public Usage usage() throws IOException {
     File directory = handle.toFile();
@@ -178,13 +212,25 @@ public final class OpenDirectory implements Closeable {
 
   /** Returns whether the file system is XFS, and lets files share any range of 4096-byte blocks. */
   public boolean supportsReflinks() {
+    return hasXfsFeature(XFS_FLAG_REFLINK);
+  }
+
+  /**
+   * Returns whether the file system is XFS with {@code rmapbt}. It then refuses to share the blocks
+   * of a full allocation group with {@link IoFailure#NO_SPACE}, even if other groups are empty.
+   */
+  public boolean hasReverseMap() {
+    return hasXfsFeature(XFS_FLAG_RMAPBT);
+  }
+
+  private boolean hasXfsFeature(int flag) {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment geometry = arena.allocate(XFS_GEOMETRY_BYTES, Long.BYTES);
       return DeviceFileHandle.FileSystem.of(Libc.fileSystemMagic(descriptor))
               == DeviceFileHandle.FileSystem.XFS
           && Libc.ioctl(descriptor, XFS_IOC_FSGEOMETRY_V4, geometry) == 0
           && geometry.get(ValueLayout.JAVA_INT, 0) <= 4096
-          && (geometry.get(ValueLayout.JAVA_INT, XFS_GEOMETRY_AT_FLAGS) & XFS_FLAG_REFLINK) != 0;
+          && (geometry.get(ValueLayout.JAVA_INT, XFS_GEOMETRY_AT_FLAGS) & flag) != 0;
     }
   }
 

@@ -24,7 +24,8 @@
  *       FlushFailureTracker} handle writes that pass through the page cache.
  *   <li><b>Directories of files.</b> An {@code OpenDirectory} changes its files through {@code
  *       DirectoryFile}, and {@code BackingDisks} describes the disks that store it. A {@code
- *       MappedExtent} locates the storage of a file.
+ *       MappedExtent} locates the storage of a file. A {@code RangeRewrite} moves a part of a file
+ *       to new storage, and a {@code ChangeWatch} detects concurrent writes to it.
  *   <li><b>Imports and exports.</b> A {@code SourceHandle} keeps writers away from a source, and
  *       {@code StandardOutputSync} flushes a destination.
  *   <li><b>Mutual exclusion.</b> {@code FileLocks} enforces the {@code DeviceAccess}. {@code

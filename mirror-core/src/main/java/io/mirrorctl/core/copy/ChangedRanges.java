@@ -3,6 +3,7 @@ package io.mirrorctl.core.copy;
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.ImageChanges;
 import io.mirrorctl.core.pool.Manifest;
 import io.mirrorctl.core.pool.SnapshotId;
@@ -37,7 +38,7 @@ final class ChangedRanges implements RangeFinder {
     List<RangeFinder> sources = new ArrayList<>();
     for (SnapshotCopy copy : target.readableCopies()) {
       if (base.readableCopies().stream().anyMatch(copy::isInPoolOf)) {
-        sources.add(new PoolChanges(copy, base.description().id()));
+        sources.add(new PoolChanges(copy, base.description().id(), target.env()));
       }
     }
     // With CRC-32C, a copy in another pool can be the only evidence of a dropped write.
@@ -58,6 +59,9 @@ final class ChangedRanges implements RangeFinder {
       try {
         return changes.next(offset);
       } catch (IOException e) {
+        if (Thread.currentThread().isInterrupted()) {
+          throw e;
+        }
         LOG.log(
             Level.INFO,
             "reading all data of two snapshots, because their changes are unknown: {0}",
@@ -89,18 +93,20 @@ final class ChangedRanges implements RangeFinder {
   private static final class PoolChanges implements RangeFinder {
     private final SnapshotCopy copy;
     private final SnapshotId base;
+    private final Env env;
     private ImageChanges page = new ImageChanges(List.of(), 0);
     private int index;
 
-    PoolChanges(SnapshotCopy copy, SnapshotId base) {
+    PoolChanges(SnapshotCopy copy, SnapshotId base, Env env) {
       this.copy = copy;
       this.base = base;
+      this.env = env;
     }
 
     @Override
     public Run next(long offset) throws IOException {
       if (page.end() <= offset) {
-        page = copy.changesSince(base, offset);
+        page = copy.changesSince(base, offset, env);
         index = 0;
         if (page.end() <= offset) {
           throw new IOException("a pool has returned an empty page of changes");

@@ -20,7 +20,7 @@ final class DataRanges implements RangeFinder {
   /** A shorter hole is read together with the data around it. */
   private static final int MIN_HOLE_BYTES = 64 << 10;
 
-  private static final int ZERO_CHECKSUM =
+  static final int ZERO_CHECKSUM =
       BlockChecksums.ofZeroes(SectorRange.coveringBytes(0, BLOCK_BYTES)).get(0);
 
   private final SnapshotReader snapshot;

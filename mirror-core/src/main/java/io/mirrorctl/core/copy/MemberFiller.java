@@ -71,6 +71,25 @@ public final class MemberFiller {
     }
   }
 
+  /**
+   * Gives members that are complete clones of a snapshot's images its checksums, without reading
+   * the data. The snapshot's checksums must be {@linkplain SnapshotReader#isCombined combined}.
+   */
+  public static void adopt(
+      List<Member> members, VolumeLayout layout, UUID array, SnapshotReader snapshot, Env env)
+      throws IOException {
+    var filler = new MemberFiller(members, layout, array, env);
+    RangeFinder ranges = DataRanges.ofEveryCopy(snapshot);
+    long size = snapshot.description().sizeBytes();
+    for (RangeFinder.Run run = ranges.next(0); run.start() < size; run = ranges.next(run.end())) {
+      if (!run.isEmpty()) {
+        filler.checksums.add(snapshot.checksums(run.start(), (int) (run.end() - run.start())));
+      }
+    }
+    filler.position = size;
+    filler.finish();
+  }
+
   private void accept(long offset, ByteBuffer data) throws IOException {
     if (offset < position
         || offset > sizeBytes - data.remaining()

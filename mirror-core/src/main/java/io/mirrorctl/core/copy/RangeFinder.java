@@ -1,5 +1,6 @@
 package io.mirrorctl.core.copy;
 
+import io.mirrorctl.core.block.BlockDevice;
 import java.io.IOException;
 import java.util.Arrays;
 import java.util.List;
@@ -52,6 +53,17 @@ interface RangeFinder {
         }
       }
       return first;
+    };
+  }
+
+  /** Returns a finder for the ranges of a device that are not holes. */
+  static RangeFinder dataOf(BlockDevice device, long size) {
+    var finder = new DataFinder(device, size);
+    return offset -> {
+      long data = finder.skipHole(offset);
+      return data > offset || data >= size
+          ? Run.noneBefore(data)
+          : new Run(data, finder.endOfData(data, PieceWalk.limitOfPiece(data)));
     };
   }
 }

@@ -7,12 +7,16 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.ImageChanges;
 import io.mirrorctl.core.pool.Manifest;
+import io.mirrorctl.core.pool.PoolException;
 import io.mirrorctl.core.pool.SnapshotId;
 import java.io.IOException;
+import java.io.InterruptedIOException;
 import java.nio.ByteBuffer;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -31,6 +35,10 @@ import org.jspecify.annotations.Nullable;
 public final class SnapshotCopy {
   /** The pause after an attempt to reopen a copy, so that not every read waits for a dead host. */
   private static final long REOPEN_PAUSE_MILLIS = 1000;
+
+  static final int QUERY_ATTEMPTS = 6;
+  private static final Backoff QUERY_BACKOFF =
+      new Backoff(Duration.ofMillis(500), Duration.ofSeconds(8));
 
   /** The pool that stores a copy. */
   public interface Origin {
@@ -160,8 +168,36 @@ public final class SnapshotCopy {
     return origin.isPresent() && origin.map(Origin::pool).equals(other.origin.map(Origin::pool));
   }
 
-  ImageChanges changesSince(SnapshotId base, long offset) throws IOException {
-    return origin.orElseThrow().changesSince(base, offset);
+  /**
+   * Returns a page of changes. A busy or unreachable pool is queried up to {@link #QUERY_ATTEMPTS}
+   * times, because the caller's alternative is to read all data.
+   */
+  ImageChanges changesSince(SnapshotId base, long offset, Env env) throws IOException {
+    Duration delay = Duration.ZERO;
+    for (int attempt = 1; ; attempt++) {
+      try {
+        return origin.orElseThrow().changesSince(base, offset);
+      } catch (IOException e) {
+        if (attempt == QUERY_ATTEMPTS || !isTransient(e)) {
+          throw e;
+        }
+      }
+      delay = QUERY_BACKOFF.after(delay);
+      try {
+        env.sleep(delay);
+      } catch (InterruptedException e) {
+        Thread.currentThread().interrupt();
+        throw new InterruptedIOException("interrupted while listing the changes of " + location);
+      }
+    }
+  }
+
+  private static boolean isTransient(IOException failure) {
+    return switch (DeviceException.kindOf(failure)) {
+      case TIMEOUT, BUSY -> true;
+      case GONE -> !PoolException.hasReason(failure, PoolException.Reason.NO_SUCH_FILE);
+      default -> false;
+    };
   }
 
   Optional<Manifest> manifest() {

@@ -81,8 +81,19 @@ public final class SnapshotDifference {
             && unitBytes <= ImageSink.MAX_PIECE_BYTES,
         "a unit cannot have %s bytes",
         unitBytes);
+    transfer(0, unitBytes, sink);
+  }
+
+  /** Works like {@link #transferTo(Sink)}, for the changes from a block on. */
+  void transferFrom(long from, Sink sink) throws IOException {
+    transfer(from, BLOCK_BYTES, sink);
+  }
+
+  private void transfer(long from, int unitBytes, Sink sink) throws IOException {
     long size = Math.max(target.description().sizeBytes(), base.description().sizeBytes());
-    new Comparison(unitBytes, sink).walk(candidates(), size, unitBytes, target.env());
+    RangeFinder ranges = candidates();
+    new Comparison(unitBytes, sink)
+        .walk(offset -> ranges.next(Math.max(offset, from)), size, unitBytes, target.env());
     sink.progress(size);
   }
 

@@ -305,7 +305,8 @@ public final class SnapshotReader implements ImageSource, AutoCloseable {
     return env;
   }
 
-  boolean isCombined() {
+  /** Returns false if all checksums are CRC-32C. */
+  public boolean isCombined() {
     return combined;
   }
 

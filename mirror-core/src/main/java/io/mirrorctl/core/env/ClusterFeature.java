@@ -10,7 +10,10 @@ public enum ClusterFeature {
   RECOVERY("recovery"),
 
   /** The access rules that follow release 0.6, such as generated CHAP secrets. */
-  ACCESS("access");
+  ACCESS("access"),
+
+  /** Snapshots whose records list the pools in which copies are being built. */
+  BUILDS("builds");
 
   private final String key;
 

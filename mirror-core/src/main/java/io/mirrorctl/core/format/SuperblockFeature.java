@@ -5,7 +5,7 @@ import java.util.Arrays;
 
 /**
  * The bits of a superblock's {@code feature_map}; see the kernel's md_p.h. Linux defines all except
- * {@link #INCOMPLETE}.
+ * {@link #DEMOTED} and {@link #INCOMPLETE}.
  */
 public enum SuperblockFeature {
   /** {@code bitmap_offset} points to a write-intent bitmap on this device. */
@@ -36,6 +36,11 @@ public enum SuperblockFeature {
   MULTIPLE_PPLS(0x800),
   /** The superblock field {@code layout} is valid for a RAID 0 array. */
   RAID0_LAYOUT(0x1000),
+  /**
+   * Another site has taken over the volume, so it serves no client. Linux and release 0.6 do not
+   * know this bit, and therefore refuse the member.
+   */
+  DEMOTED(0x2000_0000),
   /**
    * A rollback has not finished, so the data may be a mixture of two states. Linux and earlier
    * releases do not know this bit, and therefore refuse the member.

@@ -12,6 +12,7 @@ import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.block.Holes;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.OpenDirectory;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.ImageFileName.Kind;
 import io.mirrorctl.core.pool.PoolException.Reason;
@@ -22,8 +23,13 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Optional;
+import java.util.OptionalLong;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
  * The images of a {@link DirectoryPool}. The manifest gets its final name before the image and is
@@ -33,24 +39,65 @@ import java.util.Optional;
 final class DirectoryImages implements PoolImages {
   private static final System.Logger LOG = System.getLogger(DirectoryImages.class.getName());
 
-  /** How long one call of {@link #cloneInto} keeps other changes of the pool waiting. */
+  /** How long one call of {@link #cloneInto} keeps other changes of its member waiting. */
   private static final Duration CLONE_STEP = Duration.ofMillis(500);
+
+  /** How long a listing waits for the removal of leftovers, which continues in the background. */
+  private static final Duration DISCARD_WAIT = Duration.ofSeconds(1);
 
   private final DirectoryPool pool;
   private final Env env;
+  private final DirectoryBuilds builds;
+  private final AtomicBoolean discarding = new AtomicBoolean();
 
   DirectoryImages(DirectoryPool pool, Env env) {
     this.pool = pool;
     this.env = env;
+    this.builds = new DirectoryBuilds(pool, this, env);
   }
 
-  /** Removes the temporary files that a stopped process has left. A failure is only logged. */
-  void discardLeftovers(OpenDirectory directory) {
-    try {
-      if (!leftovers(directory).isEmpty()) {
-        pool.change((locked, _) -> removeLeftovers(locked));
+  /**
+   * Starts to remove the temporary files that a stopped process has left, and waits briefly. A
+   * failure is only logged.
+   */
+  void discardLeftovers(OpenDirectory directory) throws IOException {
+    Set<SnapshotId> left = new HashSet<>();
+    leftovers(directory).forEach(name -> left.add(name.snapshot()));
+    for (ImageFileName name : OpenMembers.of(directory).imageNames()) {
+      if (name.isPartial() && builds.hasExpired(directory, name.snapshot())) {
+        left.add(name.snapshot());
       }
-    } catch (IOException e) {
+    }
+    if (left.isEmpty() || !discarding.compareAndSet(false, true)) {
+      return;
+    }
+    Runnable task =
+        () -> {
+          try {
+            left.forEach(this::discardUnlessBusy);
+          } finally {
+            discarding.set(false);
+          }
+        };
+    Await.atMost(CompletableFuture.runAsync(task, env::ioWhenPossible), DISCARD_WAIT, env);
+  }
+
+  private void discardUnlessBusy(SnapshotId id) {
+    try {
+      boolean _ =
+          pool.run(
+              Reason.FAILED,
+              (directory, _) -> {
+                if (directory.tryLock(id.imageFileName())) {
+                  removeLeftovers(directory, id);
+                  if (builds.hasExpired(directory, id)) {
+                    builds.removePartialFiles(directory, id);
+                  }
+                  directory.flush();
+                }
+                return true;
+              });
+    } catch (PoolException e) {
       LOG.log(Level.DEBUG, "cannot remove an unfinished snapshot: {0}", e.getMessage());
     }
   }
@@ -64,9 +111,9 @@ final class DirectoryImages implements PoolImages {
         .toList();
   }
 
-  private void removeLeftovers(OpenDirectory directory) throws IOException {
+  private void removeLeftovers(OpenDirectory directory, SnapshotId id) throws IOException {
     for (ImageFileName name : leftovers(directory)) {
-      if (!exists(directory, name)) {
+      if (!name.snapshot().equals(id) || !exists(directory, name)) {
         continue;
       }
       try (DirectoryFile file = directory.openFile(name.toString())) {
@@ -90,32 +137,35 @@ final class DirectoryImages implements PoolImages {
   @Override
   public void prepare(SnapshotId id, MemberFileName member, long sizeBytes, int sectorBytes)
       throws PoolException {
-    pool.change((directory, _) -> {
-      checkReflinks(directory);
-      if (exists(directory, ImageFileName.image(id))) {
-        throw new PoolException(
-            Reason.EXISTS, "pool %s already has %s".formatted(pool.path(), id.imageFileName()));
-      }
-      removeLeftovers(directory);
-      OpenMembers open = OpenMembers.of(directory);
-      PreservingDevice device =
-          open.find(member)
-              .orElseThrow(() ->
-                  new PoolException(
-                      Reason.NO_SUCH_FILE,
-                      "no array is using %s; start its volume, and try again"
-                          .formatted(pool.location(member))));
-      ImageStorage.Factory files =
-          () -> {
-            SpaceLedger.checkNotFull(pool.storage());
-            return new FileImageStorage(
-                pool, directory.reopen(), id, (FileDevice) device.file(), sizeBytes);
-          };
-      open.slot().prepare(id, device, sizeBytes, sectorBytes, files, env);
-    });
+    pool.change(
+        id.imageFileName(),
+        (directory, _) -> {
+          checkReflinks(directory);
+          if (exists(directory, ImageFileName.image(id))) {
+            throw new PoolException(
+                Reason.EXISTS, "pool %s already has %s".formatted(pool.path(), id.imageFileName()));
+          }
+          removeLeftovers(directory, id);
+          discardLeftovers(directory);
+          OpenMembers open = OpenMembers.of(directory);
+          PreservingDevice device =
+              open.find(member)
+                  .orElseThrow(() ->
+                      new PoolException(
+                          Reason.NO_SUCH_FILE,
+                          "no array is using %s; start its volume, and try again"
+                              .formatted(pool.location(member))));
+          ImageStorage.Factory files =
+              () -> {
+                SpaceLedger.checkNotFull(pool.storage());
+                return new FileImageStorage(
+                    pool, directory.reopen(), id, (FileDevice) device.file(), sizeBytes);
+              };
+          open.slot().prepare(id, device, sizeBytes, sectorBytes, files, env);
+        });
   }
 
-  private void checkReflinks(OpenDirectory directory) throws PoolException {
+  void checkReflinks(OpenDirectory directory) throws PoolException {
     if (!directory.supportsReflinks()) {
       throw new PoolException(
           Reason.NOT_SUPPORTED,
@@ -158,22 +208,46 @@ final class DirectoryImages implements PoolImages {
 
   @Override
   public void finish(SnapshotId id) throws PoolException {
-    pool.change((directory, _) -> {
-      if (exists(directory, ImageFileName.image(id))) {
-        return;
-      }
-      OpenMembers.of(directory).slot().keep(id);
-      for (ImageFileName name : finishedFiles(id)) {
-        if (!exists(directory, name)) {
-          ImageFileName temporary = ImageFileName.temporary(id, name.kind());
-          if (!exists(directory, temporary)) {
-            throw pool.noSuchFile(temporary.toString());
+    pool.change(
+        id.imageFileName(),
+        (directory, _) -> {
+          if (exists(directory, ImageFileName.image(id))) {
+            return;
           }
-          Files.move(directory.resolve(temporary.toString()), directory.resolve(name.toString()));
-          directory.flush();
+          release(directory, slot -> slot.keep(id));
+          for (ImageFileName name : finishedFiles(id)) {
+            if (!exists(directory, name)) {
+              ImageFileName temporary = ImageFileName.temporary(id, name.kind());
+              if (!exists(directory, temporary)) {
+                throw pool.noSuchFile(temporary.toString());
+              }
+              DirectoryPool.move(directory, temporary.toString(), name.toString());
+              directory.flush();
+            }
+          }
+        });
+  }
+
+  private interface Release {
+    void run(ImageSlot slot) throws PoolException;
+  }
+
+  /** Repeats a step that waits for a snapshot's files, for as long as the pool is working. */
+  private void release(OpenDirectory directory, Release step) throws IOException {
+    long deadline = env.millis() + PoolActivity.LONGEST_OPERATION.toMillis();
+    while (true) {
+      try {
+        step.run(OpenMembers.of(directory).slot());
+        return;
+      } catch (PoolException e) {
+        if (e.reason() != Reason.UNAVAILABLE
+            || Thread.currentThread().isInterrupted()
+            || env.millis() >= deadline) {
+          throw e;
         }
+        pool.checkWorking();
       }
-    });
+    }
   }
 
   private static List<ImageFileName> finishedFiles(SnapshotId id) {
@@ -182,32 +256,44 @@ final class DirectoryImages implements PoolImages {
 
   @Override
   public void abandon(SnapshotId id) throws PoolException {
-    pool.change((directory, _) -> {
-      OpenMembers.of(directory).slot().abandon(id);
-      removeLeftovers(directory);
-    });
+    pool.change(
+        id.imageFileName(),
+        (directory, _) -> {
+          release(directory, slot -> slot.abandon(id));
+          removeLeftovers(directory, id);
+        });
   }
 
   @Override
   public void remove(SnapshotId id) throws PoolException {
+    remove(id, OptionalLong.empty());
+  }
+
+  void remove(SnapshotId id, OptionalLong ticket) throws PoolException {
     abandon(id);
-    pool.change((directory, _) -> {
-      try (Closer open = Closer.create()) {
-        List<ImageFileName> files = excludeReaders(directory, id, open);
-        Files.deleteIfExists(directory.resolve(ImageFileName.damageMark(id).toString()));
-        for (ImageFileName name : files) {
-          Files.delete(directory.resolve(name.toString()));
-        }
-      }
-    });
+    pool.change(
+        id.imageFileName(),
+        (directory, _) -> {
+          try (Closer open = Closer.create()) {
+            List<ImageFileName> files = excludeReaders(directory, id, open);
+            if (ticket.isPresent()) {
+              pool.checkTicket(ticket.getAsLong(), id.imageFileName());
+            }
+            builds.removePartialFiles(directory, id);
+            Files.deleteIfExists(directory.resolve(ImageFileName.damageMark(id).toString()));
+            for (ImageFileName name : files) {
+              Files.deleteIfExists(directory.resolve(name.toString()));
+            }
+          }
+        });
   }
 
   /**
    * Returns the finished files that exist, which no other program can open until they are closed.
    */
-  private List<ImageFileName> excludeReaders(OpenDirectory directory, SnapshotId id, Closer open)
+  List<ImageFileName> excludeReaders(OpenDirectory directory, SnapshotId id, Closer open)
       throws IOException {
-    open.register(OpenMembers.of(directory).lockMapping());
+    open.register(OpenMembers.of(directory).lockMapping(id.imageFileName()));
     List<ImageFileName> found = new ArrayList<>();
     for (ImageFileName name : finishedFiles(id)) {
       if (exists(directory, name)) {
@@ -221,11 +307,13 @@ final class DirectoryImages implements PoolImages {
   @Override
   public boolean isInUse(SnapshotId id) throws PoolException {
     try {
-      pool.change((directory, _) -> {
-        try (Closer open = Closer.create()) {
-          var _ = excludeReaders(directory, id, open);
-        }
-      });
+      pool.change(
+          id.imageFileName(),
+          (directory, _) -> {
+            try (Closer open = Closer.create()) {
+              var _ = excludeReaders(directory, id, open);
+            }
+          });
       return false;
     } catch (PoolException e) {
       if (e.reason() == Reason.IN_USE) {
@@ -266,17 +354,30 @@ final class DirectoryImages implements PoolImages {
 
   @Override
   public void setDamaged(SnapshotId id, boolean damaged) throws PoolException {
-    pool.change((directory, _) -> {
-      if (!exists(directory, ImageFileName.image(id))) {
-        throw pool.noSuchFile(id.imageFileName());
-      }
-      ImageFileName mark = ImageFileName.damageMark(id);
-      if (!damaged) {
-        Files.deleteIfExists(directory.resolve(mark.toString()));
-      } else if (!exists(directory, mark)) {
-        Path _ = DirectoryPool.createFile(directory, mark.toString());
-      }
-    });
+    pool.change(
+        id.imageFileName(),
+        (directory, _) -> {
+          if (!exists(directory, ImageFileName.image(id))) {
+            throw pool.noSuchFile(id.imageFileName());
+          }
+          if (damaged) {
+            markDamaged(directory, id);
+          } else {
+            Files.deleteIfExists(directory.resolve(ImageFileName.damageMark(id).toString()));
+          }
+        });
+  }
+
+  void markDamaged(OpenDirectory directory, SnapshotId id) throws IOException {
+    ImageFileName mark = ImageFileName.damageMark(id);
+    if (!exists(directory, mark)) {
+      Path _ = DirectoryPool.createFile(directory, mark.toString());
+    }
+  }
+
+  @Override
+  public ImageBuilds builds() {
+    return builds;
   }
 
   @Override
@@ -285,7 +386,7 @@ final class DirectoryImages implements PoolImages {
     return pool.run(
         Reason.FAILED,
         (directory, _) -> {
-          directory.lock();
+          pool.lock(directory, member.toString());
           checkReflinks(directory);
           String name = member.toString();
           long memberBytes =
@@ -303,6 +404,15 @@ final class DirectoryImages implements PoolImages {
             }
             try (DirectoryFile target = directory.openFile(name)) {
               return cloneStep(image, target, dataOffset, from);
+            } catch (DeviceException e) {
+              if (e.failure() != IoFailure.NO_SPACE || !directory.hasReverseMap()) {
+                throw e;
+              }
+              throw new PoolException(
+                  Reason.NOT_SUPPORTED,
+                  "pool %s cannot share more blocks, because a part of its file system is full"
+                      .formatted(pool.path()),
+                  e);
             }
           }
         });

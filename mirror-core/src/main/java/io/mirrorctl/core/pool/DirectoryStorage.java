@@ -42,7 +42,8 @@ record DirectoryStorage(DirectoryPool pool) implements PoolStorage {
           part.isPresent() ? Optional.empty() : MemberFileName.tryParse(entry);
       Optional<OpenDirectory.FileSize> size =
           member.isPresent() || part.isPresent() ? directory.sizeOf(entry) : Optional.empty();
-      if (size.isEmpty()) {
+      // The blocks of a build count as foreign until it is finished.
+      if (size.isEmpty() || part.filter(ImageFileName::isPartial).isPresent()) {
         continue;
       }
       if (member.isPresent()) {
@@ -102,7 +103,7 @@ record DirectoryStorage(DirectoryPool pool) implements PoolStorage {
     return pool.run(
         Reason.FAILED,
         (directory, _) -> {
-          try (Closeable _ = OpenMembers.of(directory).lockMapping()) {
+          try (Closeable _ = OpenMembers.of(directory).lockMapping(file)) {
             // A stray write to a finished image shows in its map only after the writeback.
             boolean isFinished =
                 ImageFileName.tryParse(file).filter(name -> !name.temporary()).isPresent();

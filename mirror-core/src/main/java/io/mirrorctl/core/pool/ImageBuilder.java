@@ -37,6 +37,9 @@ final class ImageBuilder {
   /** The time without requests after which the node that takes the snapshot counts as lost. */
   static final Duration EXPIRY = Duration.ofMinutes(5);
 
+  /** The time of a clone also grows with the extents of the files that share its blocks. */
+  static final int MAX_CLONED_PIECES = 256;
+
   private enum State {
     PREPARED,
     ACTIVE,
@@ -62,6 +65,7 @@ final class ImageBuilder {
   private volatile Instant time = Instant.EPOCH;
   private volatile long lastRequestNanos;
   private volatile long checksummedBytes;
+  private volatile boolean checksumming;
 
   @GuardedBy("lock")
   private Optional<String> digest = Optional.empty();
@@ -109,6 +113,7 @@ final class ImageBuilder {
         pieces.preserved(piece, preserve(piece, metadata));
       }
       checkActive();
+      checksumming = true;
       storage.image().flush();
       complete(writeManifest(metadata.validChecksums()));
       awaitEndOf(State.COMPLETE);
@@ -123,7 +128,7 @@ final class ImageBuilder {
     }
   }
 
-  /** Preserves a piece, or all pieces of a hole, and returns the number of the piece after them. */
+  /** Preserves at least one piece, and returns the number of the piece after the preserved ones. */
   private int preserve(int piece, PreservedMetadata metadata) throws IOException {
     long start = (long) piece * PIECE_BYTES;
     long end = Math.min(memberBytes, start + PIECE_BYTES);
@@ -132,6 +137,12 @@ final class ImageBuilder {
     long data = Math.min(memberBytes, Holes.nextData(member.file(), start));
     if (data >= end) {
       return Math.max(piece + 1, (int) (data / PIECE_BYTES));
+    }
+    if (start >= geometry.dataOffset() && end < geometry.dataEnd()) {
+      // Every clone waits for the member's I/O in flight, so few large ones are much faster.
+      long unchanged = (long) pieces.unpreservedFrom(piece, MAX_CLONED_PIECES) * PIECE_BYTES;
+      long quick = storage.quickToClone(start, Math.min(unchanged, geometry.dataEnd() - start));
+      end = Math.max(end, start + quick - quick % PIECE_BYTES);
     }
     long from = Math.clamp(geometry.dataOffset(), start, end);
     long to = Math.clamp(geometry.dataEnd(), start, end);
@@ -144,7 +155,7 @@ final class ImageBuilder {
     if (to < end) {
       metadata.copy(member.file(), to, (int) (end - to));
     }
-    return piece + 1;
+    return (int) Math.ceilDiv(end, PIECE_BYTES);
   }
 
   private String writeManifest(PreservedMetadata.ValidChecksums valid) throws IOException {
@@ -330,6 +341,11 @@ final class ImageBuilder {
     } finally {
       lock.unlock();
     }
+  }
+
+  /** Returns whether the member has been cloned, and the manifest is being written. */
+  boolean isChecksumming() {
+    return state == State.ACTIVE && checksumming;
   }
 
   /** Notes a client's request to the member, so that the sweep yields. */

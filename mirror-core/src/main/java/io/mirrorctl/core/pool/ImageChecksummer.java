@@ -4,11 +4,14 @@ import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.block.Holes;
+import io.mirrorctl.core.block.MappedExtent;
 import io.mirrorctl.core.checksum.BlockChecksums;
 import io.mirrorctl.core.format.ChecksumKind;
 import java.io.IOException;
 import java.nio.ByteBuffer;
+import java.util.List;
 
 /**
  * Computes from an image the checksums that its member did not have. A block with a valid checksum
@@ -19,6 +22,9 @@ import java.nio.ByteBuffer;
  */
 final class ImageChecksummer {
   private static final int BLOCKS_PER_READ = 256;
+
+  /** Limits the seeks that a client's request can find ahead of it in the disk's queue. */
+  private static final int EXTENTS_PER_READ = 16;
 
   private final BlockDevice image;
   private final ChecksumKind kind;
@@ -67,7 +73,7 @@ final class ImageChecksummer {
     }
     ByteBuffer data = AlignedBuffers.shared().acquire((int) (end - first) * BLOCK_BYTES);
     try {
-      image.read(offset, data.duplicate());
+      read(offset, data);
       BlockChecksums computed = BlockChecksums.of(kind, offset, data);
       into.mismatches(offset, data).forEach(block -> computed.set(block, into.get(block)));
       for (long block = first; block < end; block++) {
@@ -75,6 +81,19 @@ final class ImageChecksummer {
       }
     } finally {
       AlignedBuffers.shared().release(data);
+    }
+  }
+
+  private void read(long offset, ByteBuffer data) throws IOException {
+    for (int at = 0, length; at < data.limit(); at += length) {
+      length = data.limit() - at;
+      if (image instanceof FileDevice file) {
+        List<MappedExtent> extents = file.map(offset + at, length, EXTENTS_PER_READ + 1);
+        if (extents.size() > EXTENTS_PER_READ) {
+          length = (int) (extents.getLast().offset() - offset - at) / BLOCK_BYTES * BLOCK_BYTES;
+        }
+      }
+      image.read(offset + at, data.slice(at, length));
     }
   }
 }

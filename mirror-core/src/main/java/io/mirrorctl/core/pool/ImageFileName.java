@@ -20,7 +20,11 @@ public record ImageFileName(SnapshotId snapshot, Kind kind, boolean temporary) {
     /** The preserved metadata of the member, which is only needed to write the manifest. */
     SCRATCH("scratch"),
     /** An empty file, which records that the image or the manifest is damaged. */
-    DAMAGE_MARK("damaged");
+    DAMAGE_MARK("damaged"),
+    /** The image of a {@linkplain ImageBuilds build}. */
+    PARTIAL_IMAGE("img-part"),
+    /** The manifest of a build. */
+    PARTIAL_MANIFEST("manifest-part");
 
     private final String extension;
 
@@ -41,6 +45,21 @@ public record ImageFileName(SnapshotId snapshot, Kind kind, boolean temporary) {
 
   static ImageFileName damageMark(SnapshotId snapshot) {
     return new ImageFileName(snapshot, Kind.DAMAGE_MARK, false);
+  }
+
+  /** Returns the name of an image that is being built. */
+  public static ImageFileName partialImage(SnapshotId snapshot) {
+    return new ImageFileName(snapshot, Kind.PARTIAL_IMAGE, false);
+  }
+
+  /** Returns the name of a manifest that is being built. */
+  public static ImageFileName partialManifest(SnapshotId snapshot) {
+    return new ImageFileName(snapshot, Kind.PARTIAL_MANIFEST, false);
+  }
+
+  /** Returns whether the file belongs to a build. */
+  public boolean isPartial() {
+    return kind == Kind.PARTIAL_IMAGE || kind == Kind.PARTIAL_MANIFEST;
   }
 
   static ImageFileName temporary(SnapshotId snapshot, Kind kind) {

@@ -7,13 +7,15 @@ import io.mirrorctl.core.pool.PoolException.Reason;
 import java.io.IOException;
 import java.time.Instant;
 import java.util.Optional;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.concurrent.atomic.LongAdder;
 import org.jspecify.annotations.Nullable;
 
 /**
  * The one snapshot that a pool can take at a time. This class implements the steps of {@link
  * PoolImages} that do not depend on how files are stored. Its state is only in memory.
  *
- * <p>Threading: thread-safe, but calls of {@link #prepare} must not overlap.
+ * <p>Threading: thread-safe.
  */
 public final class ImageSlot {
   /** The snapshot whose temporary files exist. Every request to a member reads this field. */
@@ -22,8 +24,24 @@ public final class ImageSlot {
   /** The latest snapshot, which is remembered so that the cause of its failure can be reported. */
   private volatile @Nullable ImageBuilder latest;
 
+  private final LongAdder requests = new LongAdder();
+
+  /** The snapshot whose files are being created. */
+  private final AtomicReference<@Nullable SnapshotId> preparing = new AtomicReference<>();
+
   /** Creates a slot in which no snapshot runs. */
   public ImageSlot() {}
+
+  /** Counts a client's request to a member, and returns the snapshot that is running. */
+  @Nullable ImageBuilder onRequest() {
+    requests.increment();
+    return running;
+  }
+
+  /** Returns the number of requests that the pool's members have received. */
+  long requests() {
+    return requests.sum();
+  }
 
   @Nullable ImageBuilder running() {
     return running;
@@ -43,16 +61,39 @@ public final class ImageSlot {
       ImageStorage.Factory files,
       Env env)
       throws IOException {
+    SnapshotId earlier = preparing.compareAndExchange(null, id);
+    if (earlier != null) {
+      throw inUse(member, earlier);
+    }
+    try {
+      prepareAlone(id, member, sizeBytes, sectorBytes, files, env);
+    } finally {
+      preparing.set(null);
+    }
+  }
+
+  private static PoolException inUse(PreservingDevice member, SnapshotId other) {
+    return new PoolException(
+        Reason.IN_USE,
+        "the pool of %s is still taking snapshot %s; try again when that has finished"
+            .formatted(member.name(), other.label()));
+  }
+
+  private void prepareAlone(
+      SnapshotId id,
+      PreservingDevice member,
+      long sizeBytes,
+      int sectorBytes,
+      ImageStorage.Factory files,
+      Env env)
+      throws IOException {
     ImageBuilder other = running;
     if (other != null) {
       if (other.id().equals(id) && other.isOf(member)) {
         var _ = other.progress();
         return;
       }
-      throw new PoolException(
-          Reason.IN_USE,
-          "the pool of %s is still taking snapshot %s; try again when that has finished"
-              .formatted(member.name(), other.id().label()));
+      throw inUse(member, other.id());
     }
     Optional<PreservedMetadata.Geometry> geometry =
         PreservedMetadata.Geometry.of(MemberMetadata.read(member.file()))

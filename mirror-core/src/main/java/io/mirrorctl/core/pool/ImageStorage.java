@@ -24,6 +24,14 @@ public interface ImageStorage {
   /** Returns a sparse file of the member's size, which receives a copy of its metadata. */
   BlockDevice scratch();
 
+  /**
+   * Returns how much of a range of the member, from its start, one call of {@link #cloneRange} can
+   * clone without blocking the member for long. One piece is cloned in any case.
+   */
+  default long quickToClone(long memberOffset, long length) throws IOException {
+    return 0;
+  }
+
   /** Gives a range of the image the data that a range of the member has now. */
   void cloneRange(long memberOffset, long imageOffset, long length) throws IOException;
 

@@ -14,6 +14,7 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.util.concurrent.atomic.AtomicReferenceArray;
+import java.util.stream.LongStream;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -171,11 +172,46 @@ public final class Manifest {
     long number = index / ENTRIES;
     int place = level * CACHED_PAGES + (int) (number % CACHED_PAGES);
     Page page = cache.get(place);
+    if ((page == null || page.number() != number) && level == 0 && followsCachedPages(number)) {
+      readAhead(number);
+      page = cache.get(place);
+    }
     if (page == null || page.number() != number) {
       page = new Page(number, readPage(level, number));
       cache.set(place, page);
     }
     return page.entries().getInt((int) (index % ENTRIES) * Integer.BYTES);
+  }
+
+  private boolean followsCachedPages(long number) {
+    return LongStream.rangeClosed(number - 2, number - 1)
+        .allMatch(earlier -> {
+          Page page = earlier < 0 ? null : cache.get((int) (earlier % CACHED_PAGES));
+          return page != null && page.number() == earlier;
+        });
+  }
+
+  /** Caches the next stored pages of level 0. A fault is left to the read that needs its page. */
+  private void readAhead(long first) throws IOException {
+    try {
+      int count = 0;
+      while (count < PAGES_PER_READ && entry(1, first + count) != 0) {
+        count++;
+      }
+      if (count == 0) {
+        return;
+      }
+      ByteBuffer pages = readBlocks(device, layout.pageOffset(0, first), count);
+      for (int index = 0; index < count; index++) {
+        ByteBuffer page = ManifestLayout.newBlock().put(0, pages, index * BLOCK_BYTES, BLOCK_BYTES);
+        checkPage(0, first + index, page);
+        cache.set((int) ((first + index) % CACHED_PAGES), new Page(first + index, page));
+      }
+    } catch (DeviceException e) {
+      if (e.failure() != IoFailure.MEDIUM) {
+        throw e;
+      }
+    }
   }
 
   private ByteBuffer readPage(int level, long number) throws IOException {

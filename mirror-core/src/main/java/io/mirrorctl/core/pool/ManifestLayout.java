@@ -92,8 +92,29 @@ record ManifestLayout(long imageBytes) {
     text.line("size", snapshot.sizeBytes());
     text.line("sector", snapshot.sectorBytes());
     text.line("root", header.root().stream().map(Integer::toUnsignedString).toArray());
-    ByteBuffer block = newBlock().put(0, text.toString().getBytes(US_ASCII));
+    return blockOf(text.toString());
+  }
+
+  /** Returns a block with a text and its checksum. */
+  static ByteBuffer blockOf(String text) {
+    ByteBuffer block = newBlock().put(0, text.getBytes(US_ASCII));
     return block.putInt(TEXT_BYTES, crc(block.slice(0, TEXT_BYTES)));
+  }
+
+  /**
+   * Reverses {@link #blockOf}.
+   *
+   * @throws IllegalArgumentException if the block is damaged
+   */
+  static String textOf(ByteBuffer block) {
+    if (block.getInt(TEXT_BYTES) != crc(block.slice(0, TEXT_BYTES))) {
+      throw new IllegalArgumentException("its header does not match its checksum");
+    }
+    int length = 0;
+    while (length < TEXT_BYTES && block.get(length) != 0) {
+      length++;
+    }
+    return US_ASCII.decode(block.slice(0, length)).toString();
   }
 
   /**
@@ -102,14 +123,7 @@ record ManifestLayout(long imageBytes) {
    * @throws IllegalArgumentException if the block is damaged or has an unknown version
    */
   static Header decode(ByteBuffer block) {
-    if (block.getInt(TEXT_BYTES) != crc(block.slice(0, TEXT_BYTES))) {
-      throw new IllegalArgumentException("its header does not match its checksum");
-    }
-    int length = 0;
-    while (length < TEXT_BYTES && block.get(length) != 0) {
-      length++;
-    }
-    String text = US_ASCII.decode(block.slice(0, length)).toString();
+    String text = textOf(block);
     boolean combined = !text.startsWith(KIND + " 1\n");
     return TextRecordReader.read(
         text, KIND, combined ? 2 : 1, lines -> readHeader(lines, combined));

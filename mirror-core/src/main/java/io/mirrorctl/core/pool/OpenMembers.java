@@ -13,6 +13,7 @@ import java.nio.file.attribute.BasicFileAttributes;
 import java.util.Collection;
 import java.util.Collections;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
@@ -36,10 +37,11 @@ public final class OpenMembers {
       Collections.newSetFromMap(new MapMaker().weakKeys().makeMap());
 
   private final ImageSlot slot = new ImageSlot();
+  private final Defragmenter defragmenter = new Defragmenter(this);
   private final Map<MemberFileName, PreservingDevice> members = new ConcurrentHashMap<>();
 
   private final Map<UUID, SpaceLedger> ledgers = new ConcurrentHashMap<>();
-  private final ReentrantLock mappingLock = new ReentrantLock(true);
+  private final Map<String, ReentrantLock> mappingLocks = new MapMaker().weakValues().makeMap();
 
   private volatile Map<String, ImageFileName> imageNames = Map.of();
 
@@ -92,13 +94,22 @@ public final class OpenMembers {
     return Optional.ofNullable(members.get(name)).filter(member -> !member.isClosed());
   }
 
+  /** Returns the open members, except those that can still be the target of a clone. */
+  List<PreservingDevice> finishedMembers() {
+    return members.keySet().stream()
+        .filter(name -> !name.temporary())
+        .flatMap(name -> find(name).stream())
+        .toList();
+  }
+
   /** Returns the ledger of a pool. A directory can hold different pools over time. */
   SpaceLedger ledger(UUID pool) {
     return ledgers.computeIfAbsent(pool, _ -> new SpaceLedger());
   }
 
   /** Takes the lock under which a file is open for mapping, so that no removal finds it in use. */
-  Closeable lockMapping() {
+  Closeable lockMapping(String file) {
+    ReentrantLock mappingLock = mappingLocks.computeIfAbsent(file, _ -> new ReentrantLock(true));
     mappingLock.lock();
     return mappingLock::unlock;
   }
@@ -114,6 +125,15 @@ public final class OpenMembers {
     }
     imageNames = names;
     return names;
+  }
+
+  /** Returns the files of snapshots in the latest listing. */
+  Collection<ImageFileName> imageNames() {
+    return imageNames.values();
+  }
+
+  Defragmenter defragmenter() {
+    return defragmenter;
   }
 
   ImageSlot slot() {

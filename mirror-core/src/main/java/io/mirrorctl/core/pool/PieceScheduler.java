@@ -18,7 +18,10 @@ import java.util.concurrent.locks.ReentrantLock;
  * <p>Threading: thread-safe. Only the preserving thread calls {@link #next} and {@link #preserved}.
  */
 final class PieceScheduler {
-  /** The unit of cloning. The kernel blocks all I/O to a file while it clones a range of it. */
+  /**
+   * The smallest unit of cloning. The kernel blocks all I/O to a file while it clones a range of
+   * it.
+   */
   static final int PIECE_BYTES = 1 << 20;
 
   /** The result of {@link #next} when no piece is left, or after {@link #stop}. */
@@ -145,6 +148,18 @@ final class PieceScheduler {
       }
       stop();
       return NONE;
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Returns how many pieces in a row, from the given one on, are not preserved yet. */
+  int unpreservedFrom(int piece, int limit) {
+    lock.lock();
+    try {
+      int end = (int) Math.min(pieces, (long) piece + limit);
+      int first = preserved.get(piece, end).nextSetBit(0);
+      return first < 0 ? end - piece : first;
     } finally {
       lock.unlock();
     }

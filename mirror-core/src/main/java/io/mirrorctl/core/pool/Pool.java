@@ -104,4 +104,12 @@ public interface Pool {
    *     are fenced
    */
   void fence(Map<Integer, Long> departed) throws PoolException;
+
+  /**
+   * Waits briefly until a file can be read by its {@linkplain #location location} without a long
+   * delay. A missing file is no error here.
+   *
+   * @throws FileOpeningException if the caller should try again later
+   */
+  default void preload(MemberFileName file) throws IOException {}
 }

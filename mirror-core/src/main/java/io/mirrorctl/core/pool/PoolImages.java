@@ -60,7 +60,7 @@ public interface PoolImages {
   void abandon(SnapshotId id) throws PoolException;
 
   /**
-   * Removes all files of a snapshot, even in a full pool.
+   * Removes all files of a snapshot, including those of a build, even in a full pool.
    *
    * @throws PoolException with {@link Reason#IN_USE} if {@link #isInUse} holds
    */
@@ -113,4 +113,7 @@ public interface PoolImages {
    * @throws PoolException with {@link Reason#INVALID} if the server runs an earlier release
    */
   void setDamaged(SnapshotId id, boolean damaged) throws PoolException;
+
+  /** Returns the operations that copy snapshots into the pool. */
+  ImageBuilds builds() throws PoolException;
 }

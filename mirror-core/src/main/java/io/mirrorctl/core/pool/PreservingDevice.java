@@ -18,7 +18,7 @@ import java.util.Set;
 /**
  * A member file whose old data is preserved for a running snapshot before a request changes it. All
  * changes of the file must pass through one instance. While the pool takes no snapshot, a request
- * costs one additional read of a field.
+ * is only counted.
  *
  * <p>An unfinished image keeps blocks allocated. If a change of any member of the pool fails for
  * lack of space, the image is therefore removed, and the change is tried again.
@@ -52,7 +52,7 @@ public final class PreservingDevice implements BlockDevice {
 
   @Override
   public void read(long offset, ByteBuffer into) throws IOException {
-    ImageBuilder snapshot = slot.running();
+    ImageBuilder snapshot = slot.onRequest();
     if (snapshot != null) {
       snapshot.onClientRequest();
     }
@@ -61,7 +61,7 @@ public final class PreservingDevice implements BlockDevice {
 
   @Override
   public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
-    ImageBuilder snapshot = slot.running();
+    ImageBuilder snapshot = slot.onRequest();
     if (snapshot == null) {
       file.write(offset, from, options);
     } else {
@@ -73,7 +73,7 @@ public final class PreservingDevice implements BlockDevice {
 
   @Override
   public void discard(long offset, long length, Set<WriteOption> options) throws IOException {
-    ImageBuilder snapshot = slot.running();
+    ImageBuilder snapshot = slot.onRequest();
     if (snapshot == null) {
       file.discard(offset, length, options);
     } else {
@@ -83,7 +83,7 @@ public final class PreservingDevice implements BlockDevice {
 
   @Override
   public void writeZeroes(long offset, long length, Set<WriteOption> options) throws IOException {
-    ImageBuilder snapshot = slot.running();
+    ImageBuilder snapshot = slot.onRequest();
     if (snapshot == null) {
       file.writeZeroes(offset, length, options);
     } else {
@@ -120,7 +120,7 @@ public final class PreservingDevice implements BlockDevice {
 
   @Override
   public boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
-    ImageBuilder snapshot = slot.running();
+    ImageBuilder snapshot = slot.onRequest();
     if (snapshot == null) {
       return file.start(batch, offset, buffer, transfer);
     }

@@ -27,7 +27,7 @@ public final class RemovalTimer {
   }
 
   /** Throws unless this timer has issued the ticket within the {@link #LIMIT}. */
-  public void check(long ticket, MemberFileName file) throws PoolException {
+  public void check(long ticket, String file) throws PoolException {
     long age = ticket() - ticket;
     if (age < 0 || age > LIMIT.toMillis()) {
       throw new PoolException(

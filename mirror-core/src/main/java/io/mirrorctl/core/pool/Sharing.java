@@ -189,7 +189,7 @@ record Sharing(
   }
 
   /** Returns a lower bound for the part of a member that can be overwritten in place. */
-  private long exclusiveBytes(PoolFile file) {
+  long exclusiveBytes(PoolFile file) {
     Member member = members.get(file.name());
     if (member == null) {
       return 0;

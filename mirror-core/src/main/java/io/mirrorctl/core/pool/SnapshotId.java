@@ -23,7 +23,12 @@ public record SnapshotId(String volume, String name, UUID uuid) {
 
   /** Returns a new UUID for a snapshot that a schedule takes. */
   public static UUID newScheduledUuid(RandomGenerator random) {
-    return new UUID(random.nextLong(), SCHEDULED_MARK);
+    return scheduledUuid(random.nextLong());
+  }
+
+  /** Returns the UUID with a given upper half for a snapshot that a policy may delete. */
+  public static UUID scheduledUuid(long upperHalf) {
+    return new UUID(upperHalf, SCHEDULED_MARK);
   }
 
   /** Returns whether a schedule has taken the snapshot with this UUID. Its name proves nothing. */

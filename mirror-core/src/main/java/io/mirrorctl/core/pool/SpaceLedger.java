@@ -107,6 +107,11 @@ public final class SpaceLedger {
             .toList());
   }
 
+  /** Returns a lower bound for the blocks that a member shares with no other file. */
+  long exclusiveBytes(PoolFile file) {
+    return latest.sharing().exclusiveBytes(file);
+  }
+
   private boolean isDue(PoolContents contents, Env env) {
     Measurement known = latest;
     long pause = known.sharing().extents() / EXTENTS_PER_MILLI_OF_PAUSE;
@@ -150,6 +155,36 @@ public final class SpaceLedger {
               .formatted(
                   storage.name(), Math.ceilDiv(bytes, 1 << 20), space.unpromisedBytes() >> 20));
     }
+  }
+
+  /**
+   * Checks that a build may take the given space, which counts as foreign until it is finished.
+   *
+   * @param sharedBytes the blocks of a member that the build will keep
+   * @param bytes the storage that it will allocate
+   * @throws PoolException with {@link Reason#NO_SPACE} or {@link Reason#MEASURING}
+   */
+  public void admitBuild(PoolStorage storage, long sharedBytes, long bytes, Env env)
+      throws PoolException {
+    // Overcommitment multiplies what a foreign byte costs.
+    Predicate<PoolSpace> fits =
+        space ->
+            space.canPromise(sharedBytes + (long) (bytes * space.overcommit()))
+                && bytes <= space.roomForNewCopiesBytes();
+    PoolContents contents = storage.contents();
+    if (!fits.test(contents.space(contents.imageBytes(), contents.imageBytes()))
+        && !fits.test(measuredSpace(storage, fits, env))) {
+      throw new PoolException(
+          Reason.NO_SPACE,
+          "pool %s cannot spare %d MiB for the copy of a snapshot"
+              .formatted(storage.name(), Math.ceilDiv(sharedBytes + bytes, 1 << 20)));
+    }
+  }
+
+  /** Forgets what is known about the blocks of an image that a build has replaced. */
+  public void onReplaced(SnapshotId id) {
+    links.remove(id);
+    links.values().removeIf(link -> link.previous().equals(Optional.of(id)));
   }
 
   /** Refuses to begin an image in a pool that would admit none. */

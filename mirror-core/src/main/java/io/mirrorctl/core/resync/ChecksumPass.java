@@ -75,7 +75,7 @@ final class ChecksumPass {
 
   /** Runs one turn, and returns whether it has reached the end of the array. */
   boolean run(ClusterPort.Permit permit) throws IOException, InterruptedException {
-    ResyncWindowAnnouncer windows = thread.newWindowAnnouncer(permit, this::lookAhead);
+    ResyncWindowAnnouncer windows = thread.newWindowAnnouncer(permit, this::lookAhead, () -> 0);
     try {
       return computeChecksums(permit, windows);
     } finally {

@@ -46,7 +46,7 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
     this.pass = pass;
     this.holes = holes;
     this.permit = permit;
-    this.windows = thread.newWindowAnnouncer(permit, pass::lookAhead);
+    this.windows = thread.newWindowAnnouncer(permit, pass::lookAhead, limiter::minStepSectors);
     this.limiter = limiter;
     this.thread = thread;
     this.env = env;
@@ -129,7 +129,7 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
    */
   private boolean trim() throws IOException, InterruptedException {
     // These steps are much faster than copying, and must not determine the size of its windows.
-    ResyncWindowAnnouncer trimWindows = thread.newWindowAnnouncer(permit, pass::lookAhead);
+    ResyncWindowAnnouncer trimWindows = thread.newWindowAnnouncer(permit, pass::lookAhead, () -> 0);
     Optional<SectorRange> run = pass.lookAhead(0, HoleFinder.MAX_STEP_SECTORS);
     while (run.isPresent() && mayContinue()) {
       long end = run.get().end();
@@ -211,7 +211,7 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
     List<SectorRange> batch = new ArrayList<>();
     while (next.isPresent() && (batch.isEmpty() || batch.getLast().end() == next.get().start())) {
       batch.add(next.get());
-      if (batch.size() == SyncThread.PARALLELISM || pass.endsChunk(next.get())) {
+      if (batch.size() == limiter.parallelism() || pass.endsChunk(next.get())) {
         break;
       }
       next = pass.next(next.get().end());

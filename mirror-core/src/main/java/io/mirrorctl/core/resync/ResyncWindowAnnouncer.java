@@ -11,6 +11,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
+import java.util.function.LongSupplier;
 
 /**
  * Notifies the other nodes of each resync window as a sync action advances through the array. A
@@ -86,6 +87,7 @@ sealed interface ResyncWindowAnnouncer {
 
     private final Permit permit;
     private final Lookahead lookahead;
+    private final LongSupplier minSectors;
     private final Env env;
     private final ResyncWindowSizer sizer = new ResyncWindowSizer();
 
@@ -116,7 +118,16 @@ sealed interface ResyncWindowAnnouncer {
      */
     private CompletableFuture<Long> pendingAnnouncement;
 
-    Clustered(Permit permit, Lookahead lookahead, Env env) {
+    /** Whether the previous window delayed writes for longer than the sizer intends. */
+    private boolean wasSlow;
+
+    /**
+     * Creates an announcer.
+     *
+     * @param minSectors supplies the size below which windows must not shrink at present
+     */
+    Clustered(Permit permit, Lookahead lookahead, LongSupplier minSectors, Env env) {
+      this.minSectors = minSectors;
       this.permit = permit;
       this.lookahead = lookahead;
       this.env = env;
@@ -167,7 +178,9 @@ sealed interface ResyncWindowAnnouncer {
     private void announceAhead() {
       Window window = current.orElseThrow();
       List<Window> windows = new ArrayList<>(List.of(window));
-      if (consecutive) {
+      // Announcing an enlarged window in advance would double a delay that is already long.
+      boolean isEnlarged = wasSlow && minSectors.getAsLong() > sizer.sectors();
+      if (consecutive && !isEnlarged) {
         planWindow(window.range().end()).ifPresent(windows::add);
       }
       if (!windows.equals(announced)) {
@@ -179,7 +192,8 @@ sealed interface ResyncWindowAnnouncer {
       List<SectorRange> parts = new ArrayList<>();
       long at = from;
       long end = Long.MAX_VALUE;
-      long left = Math.min(sizer.sectors(), permit.windowSectors());
+      long left =
+          Math.min(Math.max(sizer.sectors(), minSectors.getAsLong()), permit.windowSectors());
       while (left > 0 && at < end) {
         Optional<SectorRange> next = lookahead.nextRange(at, left);
         if (next.isEmpty() || next.get().start() >= end) {
@@ -222,7 +236,9 @@ sealed interface ResyncWindowAnnouncer {
 
     private void endCurrent() {
       if (current.isPresent()) {
-        sizer.recordCopy(copiedSectors, env.ticker().read() - enteredAt);
+        long nanos = env.ticker().read() - enteredAt;
+        sizer.recordCopy(copiedSectors, nanos);
+        wasSlow = nanos > ResyncWindowSizer.MAX_WRITE_DELAY_NANOS;
       }
       current = Optional.empty();
       copiedSectors = 0;

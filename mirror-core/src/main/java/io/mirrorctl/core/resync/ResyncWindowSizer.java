@@ -13,7 +13,8 @@ import java.util.concurrent.TimeUnit;
  * <p>The target time for copying one window is at least a quarter of {@code MAX_WRITE_DELAY_NANOS}.
  * With smaller windows, the resync could spend nearly all of its time announcing them. If
  * announcing a window takes more than half of {@code MAX_WRITE_DELAY_NANOS}, the delay of a write
- * can exceed that limit.
+ * can exceed that limit. The minimum speed also takes precedence; see {@link
+ * SyncSpeedLimiter#minStepSectors}.
  *
  * <p>Threading: confined to one thread.
  */
@@ -23,6 +24,8 @@ final class ResyncWindowSizer {
    * exceeded when the speed of copying or announcing changes.
    */
   static final long MAX_WRITE_DELAY_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
+
+  static final long MIN_COPY_NANOS = MAX_WRITE_DELAY_NANOS / 4;
 
   static final long INITIAL_SECTORS = (4L << 20) / 512;
   static final long MIN_SECTORS = (64L << 10) / 512;
@@ -44,8 +47,7 @@ final class ResyncWindowSizer {
    * nanoseconds.
    */
   void recordCopy(long copiedSectors, long nanos) {
-    long copyBudgetNanos =
-        Math.max(MAX_WRITE_DELAY_NANOS / 4, (MAX_WRITE_DELAY_NANOS - announceNanos) / 2);
+    long copyBudgetNanos = Math.max(MIN_COPY_NANOS, (MAX_WRITE_DELAY_NANOS - announceNanos) / 2);
     double targetSectors = (double) copiedSectors * copyBudgetNanos / Math.max(1, nanos);
     sectors = Math.max(MIN_SECTORS, (long) Math.min(targetSectors, 2.0 * sectors));
   }

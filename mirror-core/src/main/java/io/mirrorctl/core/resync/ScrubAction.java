@@ -102,7 +102,9 @@ final class ScrubAction implements SyncThread.Action {
     scrubbing.prepare(correction); // The request may have waited for other nodes.
     ResyncWindowAnnouncer windows =
         thread.newWindowAnnouncer(
-            permit, followsList() ? (from, _) -> scrubbing.nextDamaged(from) : scrubbing::ahead);
+            permit,
+            followsList() ? (from, _) -> scrubbing.nextDamaged(from) : scrubbing::ahead,
+            limiter::minStepSectors);
     try {
       Optional<ScrubReport> report = check(permit, windows);
       checkpoint();
@@ -190,7 +192,7 @@ final class ScrubAction implements SyncThread.Action {
     }
     List<SectorRange> batch = new ArrayList<>();
     SectorRange next = scrubbing.next(position);
-    while (!next.isEmpty() && batch.size() < SyncThread.PARALLELISM) {
+    while (!next.isEmpty() && batch.size() < limiter.parallelism()) {
       batch.add(next);
       next = scrubbing.next(next.end());
     }

@@ -1,12 +1,13 @@
 package io.mirrorctl.core.resync;
 
+import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
 import java.util.concurrent.TimeUnit;
 import java.util.function.LongSupplier;
 
 /**
  * A rate limiter that computes how long to pause in order to yield to clients within the speed
- * limits, and measures the recent speed.
+ * limits, and how large a step must be to reach the minimum. It also measures the recent speed.
  *
  * <p>Threading: confined to one thread, except that any thread may read the speed.
  */
@@ -19,6 +20,17 @@ final class SyncSpeedLimiter {
    */
   private static final double AVERAGING_NANOS = 20.0 * SECOND;
 
+  /** The usual size of the ranges of a step. */
+  private static final long RANGE_BYTES = 1 << 20;
+
+  private static final int MAX_PARALLELISM = 16;
+
+  /** A step that is enlarged takes about this long at most, because writes wait for it. */
+  static final long MAX_STEP_NANOS = SECOND;
+
+  /** Steps aim above the minimum speed, to make up for checkpoints and for slower steps. */
+  private static final double HEADROOM = 1.5;
+
   private final Env env;
   private final SyncPacing pacing;
   private final LongSupplier sleptNanos;
@@ -26,6 +38,7 @@ final class SyncSpeedLimiter {
   private long lastSleptNanos;
   private SyncSpeed lastLimits = SyncSpeed.DEFAULT;
   private long resumeAt;
+  private long minStepBytes;
   private long windowStart;
   private long windowBytes;
   private double recentBytes;
@@ -70,6 +83,7 @@ final class SyncSpeedLimiter {
     }
     long slept = sleptNanos.getAsLong();
     long workNanos = Math.max(1, now - lastStepAt - (slept - lastSleptNanos));
+    minStepBytes = nextMinStepBytes(bytes, workNanos, limits);
     double share = pacing.shareAfter(now - lastStepAt);
     lastStepAt = now;
     lastSleptNanos = slept;
@@ -81,6 +95,30 @@ final class SyncSpeedLimiter {
         Math.max(resumeAt, now - SECOND)
             + limits.clampNanos(bytes, share == 1 ? 0 : workNanos / share);
     return Math.max(0, resumeAt - now);
+  }
+
+  private long nextMinStepBytes(long bytes, long workNanos, SyncSpeed limits) {
+    if (workNanos <= ResyncWindowSizer.MIN_COPY_NANOS) {
+      return 0; // The window sizer lets such a step grow.
+    }
+    long allowedNanos = Math.max(1, limits.clampNanos(bytes, Double.MAX_VALUE));
+    double factor =
+        Math.min(HEADROOM * workNanos / allowedNanos, (double) MAX_STEP_NANOS / workNanos);
+    long limit = Math.min(MAX_PARALLELISM * RANGE_BYTES, 2 * Math.max(bytes, minStepBytes));
+    return Math.min(limit, (long) (bytes * factor));
+  }
+
+  /**
+   * Returns the size that the next step needs for the minimum speed. On a busy disk, a step spends
+   * most of its time behind the requests of clients, so a larger step takes hardly longer.
+   */
+  long minStepSectors() {
+    return minStepBytes / SectorRange.SECTOR_BYTES;
+  }
+
+  /** Returns the number of ranges that the next step may process in parallel. */
+  int parallelism() {
+    return (int) Math.max(SyncThread.PARALLELISM, Math.ceilDiv(minStepBytes, RANGE_BYTES));
   }
 
   long bytesPerSecond() {

@@ -24,6 +24,8 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.LongSupplier;
+import java.util.function.LongUnaryOperator;
 import java.util.function.Supplier;
 
 /**
@@ -91,6 +93,10 @@ public final class SyncThread implements AutoCloseable {
   }
 
   private record ScrubRequest(ScrubAction action, CompletableFuture<ScrubReport> result) {}
+
+  private static final long PACE_LINGER_MILLIS = 5000;
+
+  private volatile long pacedUntilMillis = Long.MIN_VALUE;
 
   @Internal
   public SyncThread(MirrorArray array, ClusterPort cluster, Env env) {
@@ -187,6 +193,31 @@ public final class SyncThread implements AutoCloseable {
   @Internal
   public void yieldToEveryRequest() {
     yieldsToEveryRequest = true;
+  }
+
+  /**
+   * Returns the pace for other background work on the array's disks, within its speed limits. The
+   * function receives the bytes of each step, and returns the nanoseconds that the caller must
+   * pause.
+   */
+  @Internal
+  public LongUnaryOperator newPace() {
+    var paused = new AtomicLong();
+    var limiter =
+        new SyncSpeedLimiter(
+            env, new ClientLoad(array::clientBusyNanos, this::otherClientLoad), paused::get);
+    return bytes -> {
+      long pause = limiter.pauseNanosAfter(bytes, speed());
+      paused.addAndGet(pause);
+      pacedUntilMillis = env.millis() + TimeUnit.NANOSECONDS.toMillis(pause) + PACE_LINGER_MILLIS;
+      return pause;
+    };
+  }
+
+  /** Returns whether an action or {@linkplain #newPace other work} needs the load of clients. */
+  @Internal
+  public boolean isYielding() {
+    return env.millis() < pacedUntilMillis || progress().filter(one -> !one.paused()).isPresent();
   }
 
   SyncSpeedLimiter newLimiter() {
@@ -641,13 +672,18 @@ public final class SyncThread implements AutoCloseable {
    * array that is not shared, the announcer does nothing.
    */
   ResyncWindowAnnouncer newWindowAnnouncer(
-      ClusterPort.Permit permit, ResyncWindowAnnouncer.Lookahead lookahead) {
+      ClusterPort.Permit permit,
+      ResyncWindowAnnouncer.Lookahead lookahead,
+      LongSupplier minSectors) {
     return cluster.isShared()
-        ? new ResyncWindowAnnouncer.Clustered(permit, lookahead, env)
+        ? new ResyncWindowAnnouncer.Clustered(permit, lookahead, minSectors, env)
         : new ResyncWindowAnnouncer.None();
   }
 
-  /** The number of ranges that are copied or compared in parallel. */
+  /**
+   * The number of ranges that are copied or compared in parallel, unless the minimum speed needs
+   * more.
+   */
   static final int PARALLELISM = 4;
 
   static long totalSectors(List<SectorRange> ranges) {

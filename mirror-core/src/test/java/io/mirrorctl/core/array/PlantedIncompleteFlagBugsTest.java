@@ -27,8 +27,8 @@ class PlantedIncompleteFlagBugsTest {
             PlantedBug.of(
                 "incomplete-freshest: a start takes the flag from any member",
                 "core/array/internal/assembly/AssembledArrayState",
-                "freshest.has(SuperblockFeature.INCOMPLETE)",
-                "plan.placements().getFirst().candidate().superblock().has(SuperblockFeature.INCOMPLETE)"),
+                "DataFlags.of(freshest)",
+                "DataFlags.of(plan.placements().getFirst().candidate().superblock())"),
             "noCrashExposesAMixtureOnAnyMember",
             "the state of the freshest superblock"),
         Arguments.of(
@@ -43,16 +43,16 @@ class PlantedIncompleteFlagBugsTest {
             PlantedBug.of(
                 "incomplete-re-add: a returning member gets the newest event count without the flag",
                 "core/array/internal/metadata/SuperblockWriter",
-                "if (newest.has(SuperblockFeature.INCOMPLETE))",
-                "if (false)"),
+                "DataFlags.of(newest).applyTo(next);",
+                "DataFlags.NONE.applyTo(next);"),
             "aReturningMemberNeitherSetsNorClearsTheFlag",
             "one state per event count"),
         Arguments.of(
             PlantedBug.of(
                 "incomplete-peer: a node ignores the flag that another node has set",
                 "core/array/internal/peer/MemberChangeOutcome",
-                "freshest.has(SuperblockFeature.INCOMPLETE)",
-                "before.isDataIncomplete()"),
+                "DataFlags.of(freshest)",
+                "before.flags()"),
             "peersAndJoiningNodesFollowTheFlag",
             "the peer"));
   }

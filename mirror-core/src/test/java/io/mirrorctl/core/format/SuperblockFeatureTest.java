@@ -21,7 +21,7 @@ class SuperblockFeatureTest {
 
   @Test
   void exactlyTheDefinedFeaturesAreKnown() {
-    assertThat(SuperblockFeature.KNOWN).isEqualTo(0x4000_1FFF);
+    assertThat(SuperblockFeature.KNOWN).isEqualTo(0x6000_1FFF);
   }
 
   @Test

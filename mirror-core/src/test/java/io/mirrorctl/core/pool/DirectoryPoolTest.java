@@ -4,8 +4,11 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatIOException;
 
 import com.google.common.base.Ticker;
+import io.mirrorctl.core.block.OpenDirectory;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.PoolException.Reason;
+import java.io.Closeable;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -190,5 +193,37 @@ class DirectoryPoolTest extends PoolContract {
     assertThat(((DirectoryPool) pool).storage().contents().images())
         .extracting(image -> image.id().name())
         .containsExactly("s2", "s1", "s0");
+  }
+
+  @Test
+  void aFileThatIsBeingChangedOrMappedDelaysNoOther() throws IOException {
+    pool.create(FILE, SMALL);
+    try (OpenDirectory busy = OpenDirectory.open(directory);
+        Closeable _ = OpenMembers.of(directory).lockMapping(FILE.toString())) {
+      assertThat(busy.tryLock(FILE.toString())).isTrue();
+      Await.Task<Boolean> other =
+          () -> {
+            pool.create(OTHER, SMALL);
+            pool.remove(OTHER);
+            return true;
+          };
+      assertThat(Await.join(Await.start(ENV.io(), other))).isTrue();
+    }
+  }
+
+  @Test
+  void aListingNeitherWaitsForNorDiscardsASnapshotThatIsBeingFinished() throws IOException {
+    var id = new SnapshotId("db", "a", new UUID(5, 5));
+    Path image =
+        Files.createFile(
+            directory.resolve(ImageFileName.temporary(id, ImageFileName.Kind.IMAGE).toString()));
+    try (OpenDirectory finishing = OpenDirectory.open(directory)) {
+      finishing.lock();
+      assertThat(finishing.tryLock(id.imageFileName())).isTrue();
+      assertThat(pool.status().images()).hasSize(1);
+      assertThat(image).exists();
+    }
+    pool.images().abandon(id);
+    assertThat(image).doesNotExist();
   }
 }

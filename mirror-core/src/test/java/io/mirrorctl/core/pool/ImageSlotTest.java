@@ -74,6 +74,23 @@ class ImageSlotTest {
   }
 
   @Test
+  void aLargeCloneEndsBeforeAPieceThatMayHaveChanged() throws Exception {
+    snapshot.quickBytes = 3 * MIB + 4096;
+    snapshot.activate();
+    Future<Void> request = startRequest(() -> write(member, 3 * MIB, NEW));
+    snapshot.beforeClone =
+        () -> {
+          if (!snapshot.clones.isEmpty()) {
+            var _ = ImageRig.await(request::isDone, done -> done);
+          }
+        };
+    var _ = snapshot.awaitDigest();
+
+    assertHolds(snapshot.image(), OLD);
+    assertThat(snapshot.clones).containsExactly(2L * MIB, 0L, 5L * MIB, 6L * MIB);
+  }
+
+  @Test
   void aDiscardWaits() throws Exception {
     assertPreservedDespite(() -> member.discard(3 * MIB, SIZE - 2 * MIB, WriteOption.NONE));
   }

@@ -25,6 +25,7 @@ final class MemoryImage implements ImageStorage {
 
   volatile ImageRig.Request beforeClone = () -> {};
   volatile boolean discarded;
+  volatile long quickBytes;
 
   private final CompletableFuture<Void> started = new CompletableFuture<>();
   private final Env env =
@@ -87,6 +88,11 @@ final class MemoryImage implements ImageStorage {
   @Override
   public SimDisk scratch() {
     return scratch;
+  }
+
+  @Override
+  public long quickToClone(long memberOffset, long length) {
+    return Math.min(quickBytes, length);
   }
 
   @Override

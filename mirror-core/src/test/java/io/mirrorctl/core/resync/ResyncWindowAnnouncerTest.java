@@ -70,7 +70,7 @@ class ResyncWindowAnnouncerTest {
   private final AtomicLong clock = new AtomicLong();
   private final StubPeers peers = new StubPeers();
   private final ResyncWindowAnnouncer windows =
-      new ResyncWindowAnnouncer.Clustered(peers, this::nextDirtyRange, env());
+      new ResyncWindowAnnouncer.Clustered(peers, this::nextDirtyRange, () -> 0, env());
 
   private Env env() {
     Env system = Env.system();

@@ -33,7 +33,8 @@ public sealed interface ReportedState {
     HALTED,
     PATH_LOST,
     WAITING,
-    INCOMPLETE
+    INCOMPLETE,
+    DEMOTED
   }
 
   /** The state of a member disk. */

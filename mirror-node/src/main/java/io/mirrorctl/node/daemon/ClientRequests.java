@@ -34,6 +34,10 @@ interface ClientRequests {
       implements NodeRequest<List<String>> {
     public AddClient {
       OutsideClient.checkName(client);
+      checkArgument(
+          OutsideClient.replicatedBy(client).isEmpty(),
+          "%s is the name of a replica's grant; use mirrorctl replicate VOLUME --grant",
+          client);
       checkArgument(!volumes.isEmpty(), "a client needs at least one volume");
       volumes = volumes.stream().map(ArrayNameValidator::check).distinct().toList();
     }
@@ -45,6 +49,10 @@ interface ClientRequests {
       implements NodeRequest<List<String>> {
     public RenewClient {
       OutsideClient.checkName(client);
+      checkArgument(
+          OutsideClient.replicatedBy(client).isEmpty(),
+          "%s is the name of a replica's grant; use mirrorctl replicate VOLUME --grant",
+          client);
     }
   }
 

@@ -163,6 +163,8 @@ public enum EventKind {
   ROLLED_BACK(
       Severity.INFO,
       "This node has rolled a volume back, or has accepted an incomplete rollback. `message` says which."),
+  PROMOTED(Severity.INFO, "This node has promoted a replica. `message` names its snapshot."),
+  DEMOTED(Severity.INFO, "This node has demoted a volume, which now refuses all clients."),
   NODE_UP(Severity.INFO, "A node joined the cluster.", "node"),
   IO_HELD(
       Severity.INFO,

@@ -4,6 +4,9 @@ import static com.google.common.base.Preconditions.checkArgument;
 
 import io.mirrorctl.net.Endpoint;
 import java.util.List;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /**
@@ -14,6 +17,8 @@ import java.util.regex.Pattern;
  */
 public record OutsideClient(String name, List<String> volumes, boolean readOnly, boolean outdated) {
   private static final Pattern NAME = Pattern.compile("[A-Za-z0-9][A-Za-z0-9._-]{0,62}");
+  private static final Pattern GRANT =
+      Pattern.compile("replica-([0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})");
   private static final Pattern FINGERPRINT = Pattern.compile("[0-9a-f]{64}");
 
   /**
@@ -56,5 +61,16 @@ public record OutsideClient(String name, List<String> volumes, boolean readOnly,
         "\"%s\" is not a valid name for a client; use up to 63 letters, digits and ._-, beginning with a letter or digit",
         name);
     return name;
+  }
+
+  /** Returns the name of the client that holds the grant of an array. */
+  public static String grantOf(UUID array) {
+    return "replica-" + array;
+  }
+
+  /** Returns the array of which a client is the replica. Such a client has no other right. */
+  public static Optional<UUID> replicatedBy(String client) {
+    Matcher name = GRANT.matcher(client);
+    return name.matches() ? Optional.of(UUID.fromString(name.group(1))) : Optional.empty();
   }
 }

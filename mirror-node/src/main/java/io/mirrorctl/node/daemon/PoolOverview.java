@@ -16,6 +16,8 @@ import java.util.UUID;
  * @param files the member files that no volume uses
  * @param snapshots the snapshots, including those of deleted volumes, the oldest first
  * @param schedules the schedules of the volumes that have or had one
+ * @param copying the unfinished work on the copies of snapshots
+ * @param replicas this site's sides of the replications
  */
 @Api
 @JsonIgnoreProperties(ignoreUnknown = true)
@@ -24,7 +26,9 @@ public record PoolOverview(
     List<Volume> volumes,
     List<UnusedFile> files,
     List<SnapshotDetail> snapshots,
-    List<SnapshotSchedule> schedules) {
+    List<SnapshotSchedule> schedules,
+    List<SnapshotCopying> copying,
+    List<ReplicaStatus> replicas) {
   public static final PoolOverview NONE = new PoolOverview(List.of(), List.of(), List.of());
 
   public PoolOverview {
@@ -32,8 +36,20 @@ public record PoolOverview(
     volumes = List.copyOf(volumes);
     files = List.copyOf(files);
     snapshots = List.copyOf(snapshots);
-    // Nodes of earlier releases omit the key.
+    // Nodes of earlier releases omit these keys.
     schedules = schedules == null ? List.of() : List.copyOf(schedules);
+    copying = copying == null ? List.of() : List.copyOf(copying);
+    replicas = replicas == null ? List.of() : List.copyOf(replicas);
+  }
+
+  /** Creates an overview in which all snapshots have their copies. */
+  public PoolOverview(
+      List<Pool> pools,
+      List<Volume> volumes,
+      List<UnusedFile> files,
+      List<SnapshotDetail> snapshots,
+      List<SnapshotSchedule> schedules) {
+    this(pools, volumes, files, snapshots, schedules, List.of(), List.of());
   }
 
   /** Creates an overview without schedules. */

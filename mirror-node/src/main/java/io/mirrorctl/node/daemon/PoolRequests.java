@@ -31,6 +31,10 @@ interface PoolRequests {
   @JsonTypeName("snapshot-schedules")
   record Schedules() implements Query<List<SnapshotSchedule>> {}
 
+  /** Lists the current replicas and sources. Nodes of earlier releases reject this request. */
+  @JsonTypeName("replications")
+  record Replications() implements Query<List<ReplicaStatus>> {}
+
   /** Describes the snapshot {@code array@name}. Nodes of earlier releases reject this request. */
   @JsonTypeName("snapshot-detail")
   record Snapshot(String array, String name) implements Query<SnapshotDetail> {

@@ -58,6 +58,12 @@ public enum ProblemCode {
       null,
       "A rollback has not finished, so the volume refuses all clients. While the rollback runs, this is only information.",
       "Finish the rollback by repeating it, or undo it by rolling back to its `before-rollback` snapshot."),
+  BOTH_PROMOTED(
+      Severity.CRITICAL,
+      Scope.NODE,
+      null,
+      "A replica has been promoted while its source is still in use, so their data diverges.",
+      "Run `demote VOLUME` at the site that should not continue."),
   OUT_OF_SPACE(
       Severity.CRITICAL,
       Scope.NODE,
@@ -68,7 +74,7 @@ public enum ProblemCode {
       Severity.CRITICAL,
       Scope.NODE,
       null,
-      "A client request has been waiting for at least 5 seconds.",
+      "The oldest client requests have made no progress for at least 5 seconds.",
       "Resolve the cause. To see what each request is waiting for, run mirrorctl why."),
   IO_ERRORS(
       Severity.CRITICAL,
@@ -188,7 +194,7 @@ public enum ProblemCode {
       Severity.WARNING,
       Scope.NODE,
       null,
-      "A disk is disconnected or has not responded for 5 seconds, but another copy is available.",
+      "A disk is disconnected, has completed no request for 5 seconds while its pool completed none either, or has left one request stuck for 20 seconds. Another copy is available.",
       "Restore the disk, or continue without it with `fail`."),
   DISK_FAILED(
       Severity.WARNING,
@@ -290,14 +296,14 @@ public enum ProblemCode {
       Severity.WARNING,
       Scope.NODE,
       null,
-      "A snapshot has lost a copy, because its file or its pool was removed. Lost copies are not rebuilt.",
-      "Save the snapshot with `export` or `create --from` if it is still needed, and remove it with `delete VOLUME@NAME --force`."),
+      "Snapshots lack a copy or are leaving a pool, which is info while they are copied automatically; or no copy of a snapshot is left.",
+      "Resolve what the copying waits for. Remove a lost snapshot with `delete VOLUME@NAME --force`."),
   SNAPSHOT_DAMAGED(
       Severity.WARNING,
       Scope.NODE,
       null,
-      "A check or a reader has found wrong or unreadable data in a copy of a snapshot. Damaged copies are not repaired.",
-      "Run `check VOLUME --mend`, because the volume can share the damaged blocks. Save the snapshot with `export` or `create --from` if it is still needed, and remove it with `delete VOLUME@NAME --force`."),
+      "A check or a reader has found wrong or unreadable data in a copy of a snapshot. It is repaired from the other copies.",
+      "Run `check VOLUME --mend`, because the volume can share the damaged blocks."),
   SNAPSHOT_SPACE(
       Severity.WARNING,
       Scope.NODE,
@@ -308,7 +314,7 @@ public enum ProblemCode {
       Severity.WARNING,
       Scope.NODE,
       null,
-      "A scheduled snapshot has been due for at least two hours.",
+      "A scheduled snapshot has failed or is overdue.",
       "Start the volume, or remove the cause that `status` shows. If a pool lacks space, delete snapshots or enlarge it. `snapshot VOLUME --keep off` ends the schedule."),
   SCHEDULE_LOST(
       Severity.WARNING,
@@ -316,6 +322,24 @@ public enum ProblemCode {
       null,
       "A volume has scheduled snapshots, but the record of its policy is missing or unreadable. No snapshots are taken or deleted.",
       "Set the policy again with `snapshot VOLUME --keep POLICY`, or confirm its end with `--keep off`."),
+  REPLICA_LATE(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "A replica has completed no transfer for three intervals and at least 30 minutes, or its source has ended the transfers for lack of space. Both sites report this.",
+      "Remove the cause that `status` shows at the replica. `replicate VOLUME --forget` ends the replication."),
+  REPLICA_SPACE(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "No pool that has the newest snapshot of a replica could take the volume that a promotion creates.",
+      "Enlarge the pool, delete snapshots or volumes in it, or run `setup --overcommit N` on its host."),
+  REPLICA_LOST(
+      Severity.WARNING,
+      Scope.NODE,
+      null,
+      "The pools hold the snapshots of a replica whose record is missing or unreadable. It receives no more.",
+      "Set the replica up again with a new grant, or confirm its end with `replicate VOLUME --forget`."),
   STATE_SPACE_LOW(
       Severity.WARNING,
       Scope.NODE,
@@ -388,6 +412,12 @@ public enum ProblemCode {
       null,
       "A health check has failed or has been blocked for 30 seconds, so problems may be missing.",
       "Check the node's log, and look for a file system that hangs."),
+  DISK_SLOW(
+      Severity.INFO,
+      Scope.NODE,
+      null,
+      "A disk or its pool completes requests, but some of them have waited for at least 5 seconds.",
+      "If this persists, reduce the load or use faster disks."),
   SYNC_RUNNING(
       Severity.INFO,
       Scope.ARRAY,

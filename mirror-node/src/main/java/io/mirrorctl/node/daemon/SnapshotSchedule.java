@@ -24,7 +24,7 @@ public record SnapshotSchedule(
   /** The policy is in force. */
   public static final String ACTIVE = "active";
 
-  /** The policy is in force, but a snapshot has been due for at least two hours. */
+  /** The policy is in force, but the snapshot that is due has failed or is overdue. */
   public static final String MISSED = "missed";
 
   /** An operator has turned the schedule off. */

@@ -154,5 +154,16 @@ public sealed interface VolumeRollback<A> extends NodeRequest.OfVolumes<A> {
 
   /** Whether an array is incomplete, with the snapshots of its rollback if they are known. */
   @JsonIgnoreProperties(ignoreUnknown = true)
-  record Status(boolean incomplete, Optional<String> snapshot, Optional<String> undo) {}
+  record Status(
+      boolean incomplete,
+      Optional<String> snapshot,
+      Optional<String> undo,
+      @JsonInclude(JsonInclude.Include.NON_DEFAULT) @JsonSetter(nulls = Nulls.AS_EMPTY)
+          boolean demoted) {
+
+    /** Creates the status of an array that is not demoted. */
+    public Status(boolean incomplete, Optional<String> snapshot, Optional<String> undo) {
+      this(incomplete, snapshot, undo, false);
+    }
+  }
 }

@@ -52,17 +52,26 @@ record BackupChain(SourceFiles files, ImportListener listener) {
     RawFile file = newest;
     for (BackupName name = newestName; ; ) {
       links.add(new Link(file, recordedHash(file, name)));
-      Optional<String> backing = new Qcow2Layout(file).backingFile();
-      if (name.increment() == 0 && backing.isEmpty()) {
+      Optional<BackupName> previous = previous(file, name);
+      if (previous.isEmpty()) {
         return links;
-      }
-      Optional<BackupName> previous = backing.flatMap(BackupName::tryParse);
-      if (previous.isEmpty() || previous.get().increment() != name.increment() - 1) {
-        throw file.damaged("it does not name the previous file of its chain");
       }
       name = previous.get();
       file = files.openNamedSilently(file, name.fileName());
     }
+  }
+
+  /** Returns the file that precedes a backup in its chain, or empty for a full backup. */
+  static Optional<BackupName> previous(RawFile file, BackupName name) throws IOException {
+    Optional<String> backing = new Qcow2Layout(file).backingFile();
+    if (name.increment() == 0 && backing.isEmpty()) {
+      return Optional.empty();
+    }
+    Optional<BackupName> previous = backing.flatMap(BackupName::tryParse);
+    if (previous.isEmpty() || previous.get().increment() != name.increment() - 1) {
+      throw file.damaged("it does not name the previous file of its chain");
+    }
+    return previous;
   }
 
   private String recordedHash(RawFile file, BackupName name) throws IOException {

@@ -36,6 +36,7 @@ public final class BackupExport implements AutoCloseable {
   private final Node node;
   private final SnapshotDetail snapshot;
   private final Optional<BackupName> backing;
+  private final Optional<String> missingFile;
   private final BackupName name;
   private final HashFile hashFile;
   private final boolean hasImage;
@@ -59,6 +60,7 @@ public final class BackupExport implements AutoCloseable {
     this.node = node;
     snapshot = find(source);
     backing = base.isEmpty() ? Optional.empty() : Optional.of(findBacking(base.get(), directory));
+    missingFile = backing.isEmpty() ? Optional.empty() : checkChain(backing.get(), directory);
     name = BackupName.of(snapshot, backing.map(file -> file.increment() + 1).orElse(0));
     hashFile = new HashFile(directory, name);
     Path image = directory.resolve(name.fileName());
@@ -115,13 +117,60 @@ public final class BackupExport implements AutoCloseable {
           "%s has no hash file *.%s.*.sha256, which marks a complete export of %s; if that export is stored elsewhere, copy its hash file here"
               .formatted(directory, base.uuid(), base.name()));
     }
-    var _ = new HashFile(directory, found.get()).read();
     if (found.get().increment() + 1 >= ContainerChain.MAX_DEPTH) {
       throw noIncrement(
           "the chain of %s has reached the limit of %d files"
               .formatted(base.name(), ContainerChain.MAX_DEPTH));
     }
     return found.get();
+  }
+
+  /**
+   * Checks the headers and the lengths of a chain's files, as far back as the directory has them.
+   *
+   * @return the newest file of the chain that the directory lacks
+   */
+  private Optional<String> checkChain(BackupName newest, Path directory) throws IOException {
+    for (Optional<BackupName> link = Optional.of(newest); link.isPresent(); ) {
+      var hash = new HashFile(directory, link.get());
+      if (!hash.exists()) {
+        return Optional.of(link.get().hashFileName());
+      }
+      var _ = hash.read();
+      Path image = directory.resolve(link.get().fileName());
+      if (!Files.isRegularFile(image)) {
+        return Optional.of(link.get().fileName());
+      }
+      try (FileChannel channel = FileChannel.open(image)) {
+        RawFile file = RawFile.of(image, channel);
+        new Qcow2Layout(file).checkEndOfBackup();
+        link = BackupChain.previous(file, link.get());
+      } catch (ArrayException e) {
+        throw ArrayException.failed(
+            VolumeCopy.ExportChanges.refusal(
+                snapshot.name(),
+                "%s is truncated or damaged, so its chain cannot be restored".formatted(image)),
+            e);
+      }
+    }
+    return Optional.empty();
+  }
+
+  /**
+   * Returns a file that a restore needs and the directory lacks. The result is empty if the
+   * directory has no other backup, which is normal when the chain is stored elsewhere.
+   */
+  public Optional<String> missingFile() throws IOException {
+    if (missingFile.isEmpty()) {
+      return missingFile;
+    }
+    try (Stream<Path> files = Files.list(hashFile.directory())) {
+      boolean storesBackups =
+          files
+              .flatMap(file -> BackupName.tryParse(String.valueOf(file.getFileName())).stream())
+              .anyMatch(file -> !file.equals(name));
+      return storesBackups ? missingFile : Optional.empty();
+    }
   }
 
   private ArrayException noIncrement(String reason) {

@@ -21,6 +21,11 @@ enum FileFormat {
   VHD(Kind.CONTAINER, "a VHD image", "conectix"),
   VHDX(Kind.CONTAINER, "a VHDX image", "vhdxfile"),
   VDI(Kind.CONTAINER, "a VDI image", ".{64}\\x7f\\x10\\xda\\xbe|<<< [\\w ]+ Disk Image >>>"),
+  ESXI_EXTENT(Kind.EXTENT, "the extent of an ESXi snapshot", "COWD|\\xbe\\xba\\xfe\\xca\\x00{4}"),
+  OTHER_CONTAINER(
+      Kind.FOREIGN,
+      "a disk image of Bochs, cloop, User-mode Linux or macOS",
+      "Bochs Virtual HD Image|#!/bin/sh\\n#[VLZ]\\d\\.0|OOOM\\x00{3}[\\x01-\\x03]|sprs\\x00{3}\\x03|shdw\\x00{3}\\x01"),
   GZIP(Kind.COMPRESSED, "a gzip file", "\\x1f\\x8b\\x08"),
   XZ(Kind.COMPRESSED, "an xz file", "\\xfd7zXZ\\x00"),
   // The output of pzstd begins with a skippable frame.
@@ -43,11 +48,11 @@ enum FileFormat {
   BACKUP(
       Kind.WRAPPER,
       "the file of a backup or imaging program",
-      "VMA\\x00|partclone-image|\\x00ntfsclone-image|btrfs-stream\\x00|xFSdump0|XFSM|EVF\\t\\r\\n|\\x3a\\xff\\x26\\xed|.{8}\\xac\\xcb\\xba\\xf5\\x02|rbd (diff|image) v"),
+      "VMA\\x00|partclone-image|\\x00ntfsclone-image|btrfs-stream\\x00|xFSdump0|XFSM|EVF[\\t2]\\r\\n|AFF10\\r\\n|\\x3a\\xff\\x26\\xed|.{8}\\xac\\xcb\\xba\\xf5\\x02|rbd (diff|image) v"),
   ENCRYPTED(
       Kind.WRAPPER,
       "an encrypted file",
-      "age-encryption\\.org/|Salted__|-----BEGIN (PGP MESSAGE|AGE)"),
+      "age-encryption\\.org/|Salted__|encrcdsa|-----BEGIN (PGP MESSAGE|AGE)"),
   MARKUP(
       Kind.OTHER,
       "an HTML or XML document, such as the error page of a download",
@@ -60,6 +65,9 @@ enum FileFormat {
   /** The groups of formats, with advice for a file that cannot be decoded. */
   enum Kind {
     CONTAINER("convert it first with qemu-img convert -O raw"),
+    EXTENT(
+        "consolidate the snapshots of its virtual machine, or clone the disk with vmkfstools -i, and import the result"),
+    FOREIGN("convert it to a raw image with the program that created it"),
     COMPRESSED("decompress it first"),
     WRAPPER("extract the disk image from it, and import that"),
     OTHER("name the disk image itself");

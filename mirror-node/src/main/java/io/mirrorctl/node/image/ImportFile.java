@@ -134,7 +134,7 @@ public final class ImportFile implements ImageSource, Closeable {
     return switch (format.get().kind) {
       case CONTAINER -> Optional.of(openContainer(file, BackupChain.recordedName(file)));
       case COMPRESSED -> Optional.of(decompress(new CompressedImage(file, format.get(), files)));
-      case WRAPPER, OTHER -> Optional.empty();
+      case EXTENT, FOREIGN, WRAPPER, OTHER -> Optional.empty();
     };
   }
 
@@ -195,7 +195,9 @@ public final class ImportFile implements ImageSource, Closeable {
   private Optional<String> objectionToName() {
     String name = String.valueOf(path.getFileName());
     if (name.matches(".*\\.[0-9a-f]{8}\\.partial")
-        || ImageFileName.tryParse(name).filter(ImageFileName::temporary).isPresent()) {
+        || ImageFileName.tryParse(name)
+            .filter(file -> file.temporary() || file.isPartial())
+            .isPresent()) {
       return Optional.of(
           path + " is the incomplete file of an export or a snapshot; use a finished image");
     }

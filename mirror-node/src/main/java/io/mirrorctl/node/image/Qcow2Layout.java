@@ -3,6 +3,7 @@ package io.mirrorctl.node.image;
 import static java.lang.Integer.toUnsignedLong;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.mirrorctl.core.format.BlankDiskScanner;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.HashMap;
@@ -25,6 +26,7 @@ final class Qcow2Layout {
   private static final int DATA_FILE = 0x44415441;
   private static final long FEATURE_CORRUPT = 2;
   private static final long FEATURE_DATA_FILE = 4;
+  private static final long FEATURE_ZSTD = 8;
   private static final long FEATURE_SUBCLUSTERS = 16;
   private static final long OFFSET_MASK = 0x00fffffffffffe00L;
   private static final long COMPRESSED = 1L << 62;
@@ -106,6 +108,11 @@ final class Qcow2Layout {
         : Optional.of(extensions.getOrDefault(DATA_FILE, ""));
   }
 
+  /** Checks that the table of reference counts is complete. It is the last part of a backup. */
+  void checkEndOfBackup() throws IOException {
+    file.require(header.getLong(48), header.getInt(56) * clusterBytes);
+  }
+
   /** Checks the tables, and the clusters in {@code data}, which is the image or its data file. */
   void checkComplete(RawFile data) throws IOException {
     ByteBuffer refcounts = file.bytes(header.getLong(48), header.getInt(56) * clusterBytes);
@@ -137,17 +144,23 @@ final class Qcow2Layout {
     }
   }
 
-  /** Returns whether the rest of the file is exactly one deflated cluster. */
+  /** Returns whether the end of the file cuts neither a compressed cluster nor its padding. */
   private boolean endsWithWholeCluster(RawFile data, long offset) throws IOException {
     long length = data.sizeBytes() - offset;
     if (length <= 0) {
       return false;
     }
+    ByteBuffer rest = data.bytes(offset, length);
+    boolean whole = (features & FEATURE_ZSTD) == 0 ? skipDeflated(rest) : ZstdFrame.skip(rest);
+    // Bytes other than zeroes belong to another cluster in the same sector.
+    return whole && (!rest.hasRemaining() || !BlankDiskScanner.isZero(rest.slice()));
+  }
+
+  private boolean skipDeflated(ByteBuffer input) {
     try (var inflater = new Inflater(/* nowrap= */ true)) {
-      inflater.setInput(data.bytes(offset, length));
+      inflater.setInput(input);
       return inflater.inflate(new byte[(int) clusterBytes + 1]) == clusterBytes
-          && inflater.finished()
-          && inflater.getRemaining() == 0;
+          && inflater.finished();
     } catch (DataFormatException _) {
       return false;
     }

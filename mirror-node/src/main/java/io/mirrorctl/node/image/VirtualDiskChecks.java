@@ -17,6 +17,14 @@ final class VirtualDiskChecks {
   private static final int VHD_DYNAMIC = 3;
   private static final int VHDX_REGION_TABLE = 192 << 10;
   private static final int VHDX_REGION_BYTES = 32;
+  private static final int VHDX_ITEM_BYTES = 32;
+  private static final int VHDX_HAS_PARENT = 2;
+
+  // These are the first halves of GUIDs.
+  private static final long VHDX_METADATA = 0x4b9a47908b7ca206L;
+  private static final long VHDX_FILE_PARAMETERS = 0x4d43fa36caa16737L;
+  private static final long VHDX_LOGICAL_SECTOR_SIZE = 0x4709a96f8141bf1dL;
+
   private static final int VDI_STATIC = 2;
   private static final String DIFFERENCING = "holds only the differences from a parent disk";
 
@@ -46,7 +54,7 @@ final class VirtualDiskChecks {
     }
   }
 
-  /** Checks that the tables exist. QEMU itself checks the blocks, and refuses a parent. */
+  /** Checks that the tables exist, and describe a supported disk. QEMU itself checks the blocks. */
   static void checkVhdx(RawFile file) throws IOException {
     // QEMU completes a partial last sector with zeroes.
     file.require(0, Math.ceilDiv(file.sizeBytes(), 512) * 512);
@@ -54,6 +62,26 @@ final class VirtualDiskChecks {
     ByteBuffer regions = file.littleEndian(VHDX_REGION_TABLE + 16, count * VHDX_REGION_BYTES);
     for (int at = 0; at < regions.limit(); at += VHDX_REGION_BYTES) {
       file.require(regions.getLong(at + 16), toUnsignedLong(regions.getInt(at + 24)));
+      if (regions.getLong(at) == VHDX_METADATA) {
+        checkVhdxMetadata(file, regions.getLong(at + 16));
+      }
+    }
+  }
+
+  /** QEMU refuses the same disks, but its error does not distinguish them from damaged ones. */
+  private static void checkVhdxMetadata(RawFile file, long start) throws IOException {
+    long count = Short.toUnsignedLong(file.littleEndian(start, VHDX_ITEM_BYTES).getShort(10));
+    ByteBuffer items = file.littleEndian(start + VHDX_ITEM_BYTES, count * VHDX_ITEM_BYTES);
+    for (int at = 0; at < items.limit(); at += VHDX_ITEM_BYTES) {
+      long offset = start + toUnsignedLong(items.getInt(at + 16));
+      if (items.getLong(at) == VHDX_FILE_PARAMETERS
+          && (file.littleEndian(offset, 8).getInt(4) & VHDX_HAS_PARENT) != 0) {
+        throw file.unsupported(DIFFERENCING);
+      }
+      if (items.getLong(at) == VHDX_LOGICAL_SECTOR_SIZE
+          && file.littleEndian(offset, 4).getInt() == 4096) {
+        throw file.unsupported("is a VHDX image with sectors of 4096 bytes");
+      }
     }
   }
 

@@ -30,12 +30,14 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** Tests the files of backups with QEMU's programs. The snapshot N adds data to the cluster N. */
 @Tag("slow")
 class BackupFilesTest {
   @TempDir Path directory;
+  private Optional<String> missingFile = Optional.empty();
   private String volume = "a:b";
   private long sizeBytes = 8 << 20;
 
@@ -85,6 +87,7 @@ class BackupFilesTest {
             base < 0 ? Optional.empty() : Optional.of(name(base)),
             directory,
             Env.system())) {
+      missingFile = export.missingFile();
       return export.run();
     }
   }
@@ -174,6 +177,41 @@ class BackupFilesTest {
     shell(damage);
     assertThatThrownBy(() -> ImportFile.open(newest, false, _ -> {}).close())
         .isInstanceOf(ArrayException.class);
+  }
+
+  @ParameterizedTest
+  @ValueSource(
+      strings = {
+        "truncate -s -1 *.inc1.qcow2",
+        "truncate -s -16384 *.full.qcow2",
+        "truncate -s 0 *.full.qcow2",
+        "truncate -s 0 *.full.qcow2.sha256",
+        "dd if=/dev/zero of=$(ls *.full.qcow2) count=1 conv=notrunc"
+      })
+  void aVisiblyDamagedChainIsNotContinued(String damage) throws IOException {
+    var _ = chain(2);
+    shell(damage);
+    assertThatThrownBy(() -> export(2))
+        .isInstanceOf(ArrayException.class)
+        .hasMessageContaining("damaged");
+    assertThat(directory.toFile().list()).hasSize(4);
+  }
+
+  @ParameterizedTest
+  @CsvSource({
+    "true,",
+    "rm *.qcow2,",
+    "rm *.full.qcow2, full.qcow2",
+    "rm *.inc1.qcow2, inc1.qcow2",
+    "rm *.full.qcow2.sha256, full.qcow2.sha256"
+  })
+  void aMissingFileIsReportedUnlessTheChainIsStoredElsewhere(String removal, String missing)
+      throws IOException {
+    var _ = chain(2);
+    shell(removal);
+    assertThat(export(2).increment()).isEqualTo(2);
+    assertThat(missingFile.map(name -> name.replaceFirst(".*s4096\\.", "")))
+        .isEqualTo(Optional.ofNullable(missing));
   }
 
   @ParameterizedTest

@@ -100,6 +100,7 @@ class ImportFileTest {
           """
           qcow2                                   | a.img   | a.img
           qcow2 -c                                | a.img   | a.img
+          qcow2 -c -o compression_type=zstd       | a.img   | a.img
           qcow2 -o compat=0.10,cluster_size=4096  | a.img   | a.img
           qcow2 -o extended_l2=on                 | a.img   | a.img
           qcow2 -o data_file=data                 | a.img   | data
@@ -142,12 +143,44 @@ class ImportFileTest {
     assertRefused("image");
   }
 
-  @Test
-  void aCompressedClusterMayEndWithinTheLastSector() throws IOException {
-    shell("qemu-img convert -O qcow2 raw q; qemu-io -c 'write -c -P 7 512k 64k' q");
-    Arrays.fill(disk, 512 << 10, 576 << 10, (byte) 7);
+  @ParameterizedTest
+  @CsvSource({"zlib, 1", "zlib, 2", "zstd, 1", "zstd, 2"})
+  void aCompressedClusterMayEndWithinTheLastSector(String type, int clusters) throws IOException {
+    shell("qemu-img convert -O qcow2 -o compression_type=%s raw q".formatted(type));
+    shell(
+        "qemu-io -c 'write -c -P 7 512k 64k' %s q"
+            .formatted(clusters == 1 ? "" : "-c 'write -c -P 7 576k 64k'"));
+    Arrays.fill(disk, 512 << 10, (512 + 64 * clusters) << 10, (byte) 7);
     assertImports("q", disk);
     assertTruncationsRefused("q", "q");
+  }
+
+  @ParameterizedTest
+  @CsvSource({
+    "\\276\\272\\376\\312, ESXi",
+    "COWD, ESXi",
+    "Bochs Virtual HD Image, Bochs",
+    "\\043!/bin/sh\\n#V2.0 Format, cloop",
+    "sprs\\0\\0\\0\\3, macOS"
+  })
+  void aContainerThatCannotBeDecodedIsNamed(String magic, String kind) throws IOException {
+    shell("printf '%s' >f; truncate -s 1M f; gzip -k f".formatted(magic));
+    for (String name : List.of("f", "f.gz")) {
+      assertThatThrownBy(() -> open(name, false).close()).hasMessageContaining(kind);
+    }
+  }
+
+  /** QEMU stores the file parameters and the sector size at these offsets of the metadata. */
+  @ParameterizedTest
+  @CsvSource({"65540, \\2, parent disk", "65569, \\20, 4096 bytes"})
+  void anUnsupportedVhdxIsNotCalledDamaged(int offset, String value, String reason)
+      throws IOException {
+    shell(
+        "qemu-img create -f vhdx f 1M; printf '%s' | dd of=f bs=1 seek=%s conv=notrunc"
+            .formatted(value, 3 * MIB + offset));
+    assertThatThrownBy(() -> open("f", false).close())
+        .hasMessageContaining(reason)
+        .hasMessageNotContaining("download");
   }
 
   @Test

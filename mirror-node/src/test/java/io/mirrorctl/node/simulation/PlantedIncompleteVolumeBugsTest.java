@@ -27,7 +27,7 @@ class PlantedIncompleteVolumeBugsTest {
             PlantedBug.of(
                 "incomplete-lease: a standby acquires a flagged volume",
                 "node/daemon/failover/ServedArrays",
-                "!one.mirror().incomplete().isSet()",
+                "!one.mirror().incomplete().refusesClients()",
                 "true"),
             "daemon.failover.FailoverSimulationTest#standbysWaitForAnIncompleteRollback",
             "terms"));

@@ -79,7 +79,7 @@ class PlantedRollbackBugsTest {
             PlantedBug.of(
                 "rollback-namesake: the snapshot of another volume is restored",
                 "volume/restore/RollbackRules",
-                "!target.array().equals(volume.uuid())",
+                "!ReplicaIds.belongsTo(target.array(), volume.uuid())",
                 "false"),
             "theSnapshotOfANamesakeIsRefused",
             "the snapshot of another volume"),

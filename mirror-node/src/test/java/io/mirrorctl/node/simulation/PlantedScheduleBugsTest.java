@@ -28,7 +28,7 @@ class PlantedScheduleBugsTest {
             PlantedBug.of(
                 "schedule-namesake: the snapshots of an earlier volume of the name are pruned",
                 "volume/snapshot/ScheduleRules",
-                "record.array().equals(array)",
+                "ReplicaIds.belongsTo(record.array(), array)",
                 "true"),
             "manualSnapshotsAndThoseOfAnEarlierVolumeSurvive",
             "the snapshots of others"),
@@ -84,7 +84,7 @@ class PlantedScheduleBugsTest {
             PlantedBug.of(
                 "schedule-incomplete: pruning continues during an incomplete rollback",
                 "volume/snapshot/SnapshotScheduler",
-                "!running.array().incomplete().isSet()",
+                "!running.array().incomplete().refusesClients()",
                 "true"),
             "anIncompleteRollbackStopsTheSchedule",
             "the snapshots of a stopped schedule"),

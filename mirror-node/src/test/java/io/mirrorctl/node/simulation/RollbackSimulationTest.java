@@ -43,6 +43,7 @@ import org.junit.jupiter.api.Test;
 @SimulatesNodes
 class RollbackSimulationTest {
   private static final long CHANGED = (long) CHANGED_BLOCK * BLOCK;
+  private static final long SMALL_POOL = 64 << 20;
 
   private SimulatedVolumes world;
   private SimulatedRollbacks volume;
@@ -268,6 +269,8 @@ class RollbackSimulationTest {
   @Test
   void aCorruptTargetChangesNothing() throws IOException {
     startSingleHost();
+    // The first rollback would otherwise start the repair.
+    world.execute(node -> node.running("v").orElseThrow().sync().pause());
     corruptTarget(0);
     Result result = volume.rollBack(TARGET, true, Content.OLD);
     assertThat(result.faults()).hasSize(1);
@@ -298,6 +301,45 @@ class RollbackSimulationTest {
     });
     assertRefused(false, ArrayException.Reason.FAILED, "a rollback into a full pool");
     volume.assertContent(Content.NEW);
+  }
+
+  /** Lets foreign files take all but the given space of the first pool. */
+  private void leaveFree(long bytes) {
+    SimulatedPool pool = world.pools().getFirst();
+    pool.setCapacity(SMALL_POOL);
+    pool.setOvercommit(100);
+    pool.setForeignBytes(0);
+    pool.setForeignBytes(SMALL_POOL - pool.usedBytes() - bytes);
+  }
+
+  @Test
+  void whatAnInterruptedRollbackHasWrittenIsNoRoomForTheRest() throws IOException {
+    startSingleHost();
+    restartAfterCrash();
+    leaveFree(16 * BLOCK);
+    world.run(Duration.ofSeconds(60));
+    assertThatThrownBy(() -> Await.join(volume.attempt(TARGET, false)))
+        .hasMessageContaining("for the restored data");
+    volume.rollBack(volume.state().undo().orElseThrow(), false, Content.NEW);
+  }
+
+  @Test
+  void aRollbackStopsBeforeItFillsAnOvercommittedPool() throws IOException {
+    startSingleHost();
+    leaveFree(16 * BLOCK);
+    world.run(Duration.ofSeconds(60));
+    volume.setPhaseListener(phase -> {
+      if (phase == Phase.WRITING) {
+        leaveFree(6 * BLOCK); // Another volume has grown.
+      }
+    });
+    assertThatThrownBy(() -> Await.join(volume.attempt(TARGET, true)))
+        .hasMessageContaining("is almost full");
+    assertThat(world.pools().getFirst().isFull()).isFalse();
+
+    volume.setPhaseListener(_ -> {});
+    leaveFree(SMALL_POOL / 2);
+    volume.rollBack(TARGET, true, Content.OLD);
   }
 
   @Test

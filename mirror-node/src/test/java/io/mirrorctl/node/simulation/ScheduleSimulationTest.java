@@ -17,6 +17,7 @@ import java.time.Duration;
 import java.time.Instant;
 import java.time.temporal.ChronoUnit;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
@@ -60,7 +61,10 @@ class ScheduleSimulationTest {
 
   private void setClocks(long next) {
     hour = next;
-    Instant time = START.plus(Duration.ofHours(hour)).plusNanos(world.simulation().nanos());
+    jumpClocksTo(START.plus(Duration.ofHours(hour)).plusNanos(world.simulation().nanos()));
+  }
+
+  private void jumpClocksTo(Instant time) {
     world
         .nodes()
         .forEach(node ->
@@ -188,6 +192,45 @@ class ScheduleSimulationTest {
   }
 
   @Test
+  void aClockThatIsCorrectedBackwardsSkipsNoPeriod() throws IOException {
+    startSingleHost("hourly=2");
+    takeAt(1, 2);
+    idleAt(0);
+    for (long next = 1; next <= 2; next++) {
+      long repeated = next;
+      setClocks(repeated);
+      world.await(
+          "the hour has a new snapshot", () -> Collections.frequency(hours(), repeated) == 2);
+    }
+    List<SnapshotRecord> before = ready();
+    world.run(Duration.ofSeconds(20));
+    assertThat(hours()).containsExactly(1L, 1L, 2L, 2L);
+    assertThat(before).as("the snapshots earlier in the hour").containsAll(ready());
+    takeAt(3, 4);
+    assertThat(hours()).containsExactly(3L, 4L);
+  }
+
+  @Test
+  void aFailureIsReportedImmediatelyAndOtherNodesFollowWithinAMinute() throws IOException {
+    start(SimulatedVolumes.cluster(Seeds.first(), 2), "hourly=1");
+    world.pools().forEach(pool -> pool.setReflinks(false));
+    jumpClocksTo(START.plus(Duration.ofHours(1)));
+    world.run(Duration.ofSeconds(10));
+    assertThat(missedOnEachNode()).containsExactlyInAnyOrder(true, false, false);
+
+    jumpClocksTo(START.plus(Duration.ofMinutes(61)));
+    assertThat(missedOnEachNode()).containsOnly(true);
+  }
+
+  private List<Boolean> missedOnEachNode() throws IOException {
+    List<Boolean> missed = new ArrayList<>();
+    for (var node : world.nodes()) {
+      missed.add(world.call(node, one -> one.volumes().schedules().refresh()).getFirst().missed());
+    }
+    return missed;
+  }
+
+  @Test
   void aRestoredPolicyPrunesSlowlyAndALostOneNotAtAll() throws IOException {
     start(SimulatedVolumes.cluster(Seeds.first(), 2), "hourly=1");
     SimulatedZooKeeperBackup backup = world.backUp();
@@ -222,7 +265,7 @@ class ScheduleSimulationTest {
     keep("hourly=1");
     idleAt(6);
     assertThat(hours()).as("the snapshots after a refusal").hasSize(5);
-    assertThat(status().missed()).isFalse();
+    assertThat(status().missed()).as("missed, in the hour of the first attempt").isTrue();
     idleAt(7);
     keep("hourly=1");
     assertThat(status().missed()).isTrue();

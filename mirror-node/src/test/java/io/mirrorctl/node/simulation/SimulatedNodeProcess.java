@@ -2,6 +2,7 @@ package io.mirrorctl.node.simulation;
 
 import static java.util.Objects.requireNonNull;
 
+import com.google.common.reflect.Reflection;
 import io.mirrorctl.cluster.ClusterNode;
 import io.mirrorctl.core.array.Scrubbing;
 import io.mirrorctl.core.env.Await;
@@ -28,6 +29,7 @@ import io.mirrorctl.volume.state.VolumeHost;
 import io.mirrorctl.volume.state.VolumeRecord;
 import io.mirrorctl.volume.state.VolumeStore;
 import java.io.IOException;
+import java.lang.reflect.InvocationTargetException;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Optional;
@@ -127,10 +129,24 @@ public final class SimulatedNodeProcess {
     volumes =
         new Volumes(
             new RecordSteps(world, this).around(VolumeStore.class, store),
-            real,
+            withSimulatedLink(real),
             world::replaceAfter,
             tasks);
     return volumes;
+  }
+
+  private VolumeHost withSimulatedLink(VolumeHost real) {
+    return Reflection.newProxy(
+        VolumeHost.class,
+        (_, method, arguments) -> {
+          try {
+            return method.getName().equals("connect")
+                ? world.sites().connect(this, (String) arguments[0])
+                : method.invoke(real, arguments);
+          } catch (InvocationTargetException e) {
+            throw e.getCause();
+          }
+        });
   }
 
   /** Stops the node as SIGTERM does. */

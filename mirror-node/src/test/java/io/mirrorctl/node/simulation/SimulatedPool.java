@@ -3,6 +3,7 @@ package io.mirrorctl.node.simulation;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.MappedExtent;
+import io.mirrorctl.core.pool.ImageBuilds;
 import io.mirrorctl.core.pool.ImageChanges;
 import io.mirrorctl.core.pool.ImageFileName;
 import io.mirrorctl.core.pool.ImageProgress;
@@ -57,6 +58,7 @@ public final class SimulatedPool {
   private final UUID uuid;
   private final Map<Integer, Long> fenced = new HashMap<>();
   private final SimulatedImages images;
+  private final SimulatedBuilds builds = new SimulatedBuilds(this);
   private Disk disk;
   private long capacity = 1L << 30;
   private boolean reachable = true;
@@ -68,6 +70,7 @@ public final class SimulatedPool {
   private boolean reflinks = true;
   private boolean mapsFiles = true;
   private boolean lists = true;
+  private boolean buildsImages = true;
   private boolean comparesImages = true;
   private long lastAvailableNanos;
   private CompletableFuture<Void> responding = CompletableFuture.completedFuture(null);
@@ -84,6 +87,10 @@ public final class SimulatedPool {
 
   SimulatedImages images() {
     return images;
+  }
+
+  SimulatedBuilds builds() {
+    return builds;
   }
 
   void setReflinks(boolean next) {
@@ -192,9 +199,21 @@ public final class SimulatedPool {
         || world.simulation().nanos() - lastAvailableNanos <= RemovalTimer.LIMIT.toNanos();
   }
 
+  Map<Integer, Long> fences() {
+    return Map.copyOf(fenced);
+  }
+
+  boolean isFenced(PoolCaller caller) {
+    return caller
+        .identity()
+        .filter(self -> self.incarnation() <= fenced.getOrDefault(self.node(), -1L))
+        .isPresent();
+  }
+
   boolean serves(SimulatedPoolFile file) {
     return isAvailable()
         && (disk.files().containsValue(file)
+            || builds.files().containsValue(file)
             || disk.images().values().stream()
                 .anyMatch(one -> one.image() == file || one.manifest() == file));
   }
@@ -219,6 +238,11 @@ public final class SimulatedPool {
     comparesImages = next;
   }
 
+  /** Makes the pool refuse builds, as a server of release 0.6 does, so that damage remains. */
+  void disableBuilds() {
+    buildsImages = false;
+  }
+
   /** Sets whether listings succeed. The files stay accessible. */
   void setLists(boolean next) {
     lists = next;
@@ -226,6 +250,7 @@ public final class SimulatedPool {
 
   private SimulatedSpace space() {
     Map<Object, SimulatedPoolFile> files = new LinkedHashMap<>(disk.files());
+    files.putAll(builds.files());
     images
         .files()
         .forEach((image, parts) -> {
@@ -272,7 +297,7 @@ public final class SimulatedPool {
     }
   }
 
-  private PoolException failure(PoolException.Reason reason) {
+  PoolException failure(PoolException.Reason reason) {
     return new PoolException(reason, label() + ": " + reason);
   }
 
@@ -281,7 +306,7 @@ public final class SimulatedPool {
     void run() throws PoolException;
   }
 
-  private final class Client implements Pool, PoolImages {
+  private final class Client implements Pool, PoolImages, ImageBuilds {
     private final PoolCaller caller;
 
     Client(PoolCaller caller) {
@@ -302,10 +327,7 @@ public final class SimulatedPool {
       if (world.isClustered() && caller.identity().isEmpty()) {
         throw failure(PoolException.Reason.NOT_OWNER);
       }
-      if (caller
-          .identity()
-          .filter(self -> self.incarnation() <= fenced.getOrDefault(self.node(), -1L))
-          .isPresent()) {
+      if (isFenced(caller)) {
         throw failure(PoolException.Reason.FENCED);
       }
       effect.run();
@@ -401,7 +423,7 @@ public final class SimulatedPool {
       if (!isNeedless.getAsBoolean()) {
         return false;
       }
-      remove(file, issuesTickets ? () -> timer.check(ticket, file) : () -> {});
+      remove(file, issuesTickets ? () -> timer.check(ticket, file.toString()) : () -> {});
       return true;
     }
 
@@ -472,6 +494,10 @@ public final class SimulatedPool {
 
     @Override
     public void remove(SnapshotId id) throws PoolException {
+      remove(id, () -> {});
+    }
+
+    private void remove(SnapshotId id, Effect check) throws PoolException {
       change(
           "remove",
           () -> {
@@ -479,8 +505,67 @@ public final class SimulatedPool {
             if (isOpen(id)) {
               throw failure(PoolException.Reason.IN_USE);
             }
+            check.run();
+            builds.discard(id);
             disk.images().remove(id);
           });
+    }
+
+    @Override
+    public ImageBuilds builds() {
+      return this;
+    }
+
+    @Override
+    public boolean prepareBuild(SnapshotId id, long sizeBytes, Base base, long growthBytes)
+        throws PoolException {
+      if (!comparesImages || !buildsImages) {
+        arrive();
+        throw failure(PoolException.Reason.INVALID);
+      }
+      change(
+          "prepare a build",
+          () -> builds.prepare(id, sizeBytes, base, growthBytes, images.ledgerEnv()));
+      return true;
+    }
+
+    @Override
+    public BlockDevice openPartialImage(SnapshotId id) throws PoolException {
+      return openPartial(ImageFileName.partialImage(id));
+    }
+
+    @Override
+    public BlockDevice openPartialManifest(SnapshotId id) throws PoolException {
+      return openPartial(ImageFileName.partialManifest(id));
+    }
+
+    private BlockDevice openPartial(ImageFileName file) throws PoolException {
+      arrive();
+      return builds.file(file).open(label() + "/" + file, SimulatedPool.this, caller, true);
+    }
+
+    @Override
+    public void finishBuild(SnapshotId id) throws PoolException {
+      change("finish a build", () -> builds.finish(id));
+    }
+
+    @Override
+    public void discardBuild(SnapshotId id) throws PoolException {
+      change("discard a build", () -> builds.discard(id));
+    }
+
+    @Override
+    public boolean removeCopyIf(SnapshotId id, BooleanSupplier isNeedless) throws PoolException {
+      arrive();
+      var timer =
+          new RemovalTimer(() -> world.simulation().time().toMillis(), world.simulation().random());
+      long ticket = timer.ticket();
+      caller.onStep("before the last check of a removal", Optional.of(SimulatedPool.this));
+      if (!isNeedless.getAsBoolean()) {
+        return false;
+      }
+      remove(id, () -> timer.check(ticket, id.imageFileName()));
+      return true;
     }
 
     private boolean isOpen(SnapshotId id) {

@@ -38,6 +38,9 @@ final class SimulatedPoolFile {
   private boolean defective;
   private LongConsumer readListener = _ -> {};
   private boolean hidesHoles;
+  private boolean partial;
+  private int writesToDrop;
+  private long readBytes;
   private long writtenBytes;
   private long surplusBytes;
 
@@ -56,6 +59,20 @@ final class SimulatedPoolFile {
 
   long writtenBytes() {
     return writtenBytes;
+  }
+
+  long readBytes() {
+    return readBytes;
+  }
+
+  /** Makes this the file of a build, whose fence no other class models. */
+  void setPartial() {
+    partial = true;
+  }
+
+  /** Makes the next writes of nodes succeed without an effect. */
+  void dropWrites(int count) {
+    writesToDrop = count;
   }
 
   /** Makes the file report its holes as data. */
@@ -95,7 +112,7 @@ final class SimulatedPoolFile {
   }
 
   boolean isOpen(boolean forWriting) {
-    handles.removeIf(handle -> handle.user.hasEnded());
+    handles.removeIf(handle -> handle.user.hasEnded() || handle.isCutOff());
     return handles.stream().anyMatch(handle -> handle.writable || !forWriting);
   }
 
@@ -255,13 +272,17 @@ final class SimulatedPoolFile {
       this.writable = writable;
     }
 
+    private boolean isCutOff() {
+      return partial && pool.isFenced(user);
+    }
+
     private void begin(long offset, long length) throws IOException {
       if (closed) {
         throw new DeviceException(IoFailure.CLOSED, name + " is closed");
       }
       lateWrites.join(); // The server accepts a new connection only after they have ended.
       pool.travel(user);
-      if (!isConnected() || user.hasEnded()) {
+      if (!isConnected() || user.hasEnded() || isCutOff()) {
         throw new DeviceException(IoFailure.GONE, name + " is unreachable");
       }
       if (hasLostWrites) {
@@ -324,6 +345,7 @@ final class SimulatedPoolFile {
           .isEmpty()) {
         throw new DeviceException(IoFailure.MEDIUM, name + ": unreadable sector");
       }
+      readBytes += into.remaining();
       into.put(peek(offset, into.remaining()));
     }
 
@@ -371,6 +393,10 @@ final class SimulatedPoolFile {
     }
 
     private void store(long offset, byte[] data, Set<WriteOption> options) throws IOException {
+      if (writesToDrop > 0) {
+        writesToDrop--;
+        return;
+      }
       if (SimulatedVolumes.isData(offset, size)
           && !pages.containsKey(offset / PAGE)
           && pool.isFull()) {

@@ -132,13 +132,18 @@ public final class SimulatedVolumes {
   private SyncSpeed syncSpeed = SyncSpeed.DEFAULT;
   private Consumer<Step> stepListener = _ -> {};
   private Runnable recordListener = () -> {};
+  private Optional<SimulatedSites> sites = Optional.empty();
   private boolean countsFileWrites;
   private boolean restored;
   private long lastValue;
 
   private SimulatedVolumes(long seed, int poolCount, boolean clustered, Timing timing) {
+    this(new Simulation(seed), poolCount, clustered, timing);
+  }
+
+  private SimulatedVolumes(Simulation simulation, int poolCount, boolean clustered, Timing timing) {
     this.timing = timing;
-    this.simulation = new Simulation(seed);
+    this.simulation = simulation;
     this.zooKeeper = new SimulatedZooKeeper(simulation);
     this.clustered = clustered;
     this.emptyZooKeeper = new SimulatedZooKeeperBackup(zooKeeper);
@@ -164,6 +169,19 @@ public final class SimulatedVolumes {
   /** Returns a single host with the pools {@code h1:p1}, {@code h1:p2} and so on. */
   public static SimulatedVolumes singleHost(long seed, int poolCount) {
     return new SimulatedVolumes(seed, poolCount, false, Timing.SHORT);
+  }
+
+  /** Returns an independent single host in the same simulation. */
+  SimulatedVolumes secondSite(int poolCount) {
+    return new SimulatedVolumes(simulation, poolCount, false, timing);
+  }
+
+  void setSites(SimulatedSites next) {
+    sites = Optional.of(next);
+  }
+
+  SimulatedSites sites() {
+    return sites.orElseThrow();
   }
 
   public Simulation simulation() {

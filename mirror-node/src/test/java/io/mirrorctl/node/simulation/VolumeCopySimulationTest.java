@@ -207,6 +207,7 @@ class VolumeCopySimulationTest {
   @Test
   void damagedCopiesYieldCorrectDataOrAFailure() throws IOException {
     SimulatedVolumes world = withSnapshot(SimulatedVolumes.cluster(Seeds.first(), 3));
+    world.pools().forEach(SimulatedPool::disableBuilds);
     imageIn(world, 0).local().writeZeroes(20 * BLOCK, BLOCK, WriteOption.NONE);
     imageIn(world, 0).poke(63 * BLOCK + 9, new byte[] {1, 2, 3});
     imageIn(world, 1).poke(40 * BLOCK + 9, new byte[] {1, 2, 3});
@@ -233,6 +234,7 @@ class VolumeCopySimulationTest {
     SimulatedPool pool = world.pools().get(1);
     SimulatedVolumes.Command<Integer> intactCopies =
         node -> node.volumes().snapshots().find("v", "s").intactCopies().size();
+    pool.disableBuilds();
     pool.setComparesImages(false);
     imageIn(world, 1).poke(40 * BLOCK + 9, new byte[] {1, 2, 3});
 

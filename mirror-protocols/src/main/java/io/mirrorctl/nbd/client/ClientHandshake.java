@@ -11,6 +11,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DiskServerShutdownListener.Vote;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LostSession;
+import io.mirrorctl.core.pool.FileOpeningException;
 import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdClientTls;
@@ -557,7 +558,9 @@ final class ClientHandshake {
     String export = "export \"" + uri.export() + "\"";
     return switch (reply.type()) {
       case NbdProtocolConstants.REP_ERR_UNKNOWN ->
-          reply.toException(IoFailure.GONE, "the server has no " + export);
+          reply.messageSuffix().contains(FileOpeningException.REASON)
+              ? new FileOpeningException(uri.toString())
+              : reply.toException(IoFailure.GONE, "the server has no " + export);
 
       case NbdProtocolConstants.REP_ERR_POLICY ->
           reply.toException(

@@ -43,10 +43,17 @@ final class HandshakeOptionChannel {
 
   private final ClientSocket socket;
   private Deadline deadline;
-  private final ByteBuffer in = ByteBuffer.allocate(2 * MAX_REPLY_BYTES).flip();
+  private final int maxReplyBytes;
+  private final ByteBuffer in;
   private boolean noZeroes;
 
   HandshakeOptionChannel(ClientSocket socket, Deadline deadline) {
+    this(socket, deadline, MAX_REPLY_BYTES);
+  }
+
+  HandshakeOptionChannel(ClientSocket socket, Deadline deadline, int maxReplyBytes) {
+    this.maxReplyBytes = maxReplyBytes;
+    this.in = ByteBuffer.allocate(2 * maxReplyBytes).flip();
     this.socket = socket;
     this.deadline = deadline;
   }
@@ -119,14 +126,9 @@ final class HandshakeOptionChannel {
    * After an error, the negotiation can continue without TLS.
    */
   Reply tryTls(NbdClientTls tls, NbdUri uri) throws IOException {
-    Reply reply = request(NbdProtocolConstants.OPT_STARTTLS);
+    Reply reply = requestTls();
     if (!reply.isAck()) {
       return reply;
-    }
-    if (in.hasRemaining()) {
-      // Reject plaintext that follows STARTTLS, because a man in the middle could use it to forge
-      // replies from the server.
-      throw new ProtocolViolation("plain bytes follow the acknowledgement of STARTTLS");
     }
     try {
       socket.startTls(engine(tls, uri), deadline);
@@ -135,6 +137,22 @@ final class HandshakeOptionChannel {
           .selfExplanatory();
     }
     return reply;
+  }
+
+  /** Requests TLS. After an acknowledgement, the caller must start it on the socket. */
+  Reply requestTls() throws IOException {
+    Reply reply = request(NbdProtocolConstants.OPT_STARTTLS);
+    if (reply.isAck() && in.hasRemaining()) {
+      // Reject plaintext that follows STARTTLS, because a man in the middle could use it to forge
+      // replies from the server.
+      throw new ProtocolViolation("plain bytes follow the acknowledgement of STARTTLS");
+    }
+    return reply;
+  }
+
+  /** Waits until the next reply begins to arrive. */
+  void awaitReply() throws IOException {
+    requireBytes(1, "next reply");
   }
 
   /** Sets a new deadline. This method is for connections that remain in the handshake phase. */
@@ -213,7 +231,7 @@ final class HandshakeOptionChannel {
     if (magic != NbdProtocolConstants.OPTION_REPLY_MAGIC || repliedOption != option) {
       throw new ProtocolViolation("the %s has an invalid header".formatted(description));
     }
-    if (length < 0 || length > MAX_REPLY_BYTES) {
+    if (length < 0 || length > maxReplyBytes) {
       throw new ProtocolViolation(
           "a length of %s bytes is too large for the %s"
               .formatted(Integer.toUnsignedString(length), description));
@@ -230,7 +248,11 @@ final class HandshakeOptionChannel {
 
   private void requireBytes(int bytes, String what) throws IOException {
     while (in.remaining() < bytes) {
-      in.compact();
+      if (in.position() > 0) {
+        in.compact();
+      } else {
+        in.position(in.limit()).limit(in.capacity()); // A large reply is not copied for each part.
+      }
       int n;
       try {
         n = socket.read(in);

@@ -10,7 +10,7 @@ import java.util.stream.IntStream;
  * The table of requests that are waiting for a reply on one connection, indexed by cookie.
  *
  * <p>The table limits the number of requests and their total payload, so that a request does not
- * time out behind a long queue. A cookie combines a slot number and a counter, so a later request
+ * wait behind an unbounded queue. A cookie combines a slot number and a counter, so a later request
  * in the same slot has a different cookie.
  *
  * <p>Threading: not thread-safe.
@@ -27,6 +27,14 @@ final class InFlightRequestTable {
   private int freeCount = SLOTS;
   private long bytes;
   private long counter;
+
+  /** The cookie of the oldest request at the last call to {@link #waitingSince}, or -1. */
+  private long headCookie = -1;
+
+  private long headSinceNanos;
+
+  /** The cookies below this value existed at the last call to {@link #waitingSince}. */
+  private long observedCookies;
 
   /** Returns whether the given request may be sent now without exceeding the limits. */
   boolean hasRoomFor(NbdRequest request) {
@@ -74,17 +82,23 @@ final class InFlightRequestTable {
   }
 
   /**
-   * Returns the time at which the oldest request was added, or {@code otherwise} if the table is
-   * empty.
+   * Returns the time since which the oldest request has been the oldest, or {@code nowNanos} if the
+   * table is empty. The time that a request spends behind earlier ones thus does not count. The
+   * result is as precise as the interval between the calls.
    */
-  long oldestNanos(long otherwise) {
-    long oldest = otherwise;
+  long waitingSince(long nowNanos) {
+    int head = -1;
     for (int slot = 0; slot < SLOTS; slot++) {
-      if (requests[slot] != null && sinceNanos[slot] - oldest < 0) {
-        oldest = sinceNanos[slot];
+      if (requests[slot] != null && (head < 0 || cookies[slot] < cookies[head])) {
+        head = slot;
       }
     }
-    return oldest;
+    if (head >= 0 && cookies[head] != headCookie) {
+      headCookie = cookies[head];
+      headSinceNanos = headCookie < observedCookies ? nowNanos : sinceNanos[head];
+    }
+    observedCookies = counter * SLOTS;
+    return head < 0 ? nowNanos : headSinceNanos;
   }
 
   /** Removes all requests, and returns them in the order in which they were added. */

@@ -13,9 +13,9 @@ import java.util.Optional;
  * @param tls the certificates for {@code nbds} URIs; ignored for other URIs
  * @param connectTimeout the time limit for one connection attempt, including name resolution,
  *     connecting, TLS and negotiation
- * @param requestTimeout the time limit from sending a request to the end of its reply. If a server
- *     exceeds this limit, the client treats the connection as lost, because the server's further
- *     behavior is unpredictable
+ * @param requestTimeout the time limit for the reply to a request, which begins when all earlier
+ *     requests have been answered. If a server exceeds this limit, the client treats the connection
+ *     as lost, because the server's further behavior is unpredictable
  * @param retryLimit how long requests wait for a lost connection to be re-established. Requests
  *     fail when the limit expires, or immediately if the limit is zero. If the client detects an
  *     unresponsive host before the request timeout expires, it adds the rest of that timeout to the

@@ -436,7 +436,7 @@ final class NbdClientConnection implements ReplyReader.Requests {
       receivedSinceCheck = false;
       lastReceivedNanos = now;
     }
-    long waiting = now - requests.oldestSendNanos(now);
+    long waiting = now - requests.waitingSince(now);
     long silent = Math.min(waiting, now - lastReceivedNanos);
     if (hostMonitor.isPresent()) {
       boolean isUnreachable = hostMonitor.get().isUnreachable(silent);

@@ -17,6 +17,7 @@ import io.mirrorctl.core.block.VolatileCacheDevice;
 import io.mirrorctl.core.block.VolatileCacheDevice.ConnectionCheck;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.pool.FileOpeningException;
 import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.DiskServerHealthSource;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
@@ -177,7 +178,7 @@ public final class NbdDevice
     }
     try {
       return new NbdDevice(setup, ReconnectingServerLink.open(setup));
-    } catch (InterruptedIOException e) {
+    } catch (InterruptedIOException | FileOpeningException e) {
       throw e;
     } catch (DeviceException e) {
       throw new DeviceException(e.failure(), uri + ": " + ServerOutageState.describe(e), e);

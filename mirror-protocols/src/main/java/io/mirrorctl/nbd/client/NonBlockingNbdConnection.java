@@ -52,7 +52,7 @@ public final class NonBlockingNbdConnection implements Closeable {
     void completed(@Nullable DeviceException error);
   }
 
-  private record Pending(NbdRequest request, Completion completion, long startNanos) {}
+  private record Pending(NbdRequest request, Completion completion) {}
 
   private final ClientSocket socket;
   private final NegotiatedExport export;
@@ -65,6 +65,10 @@ public final class NonBlockingNbdConnection implements Closeable {
   private final LinkedHashMap<Long, Pending> pending = new LinkedHashMap<>();
   private long lastCookie;
   private long lastReceiveNanos;
+
+  /** The time at which the oldest pending request became the oldest. */
+  private long waitingSinceNanos;
+
   private boolean largePayloads;
 
   private NonBlockingNbdConnection(ClientSocket socket, NegotiatedExport export, Env env) {
@@ -196,7 +200,10 @@ public final class NonBlockingNbdConnection implements Closeable {
   }
 
   private void enqueue(NbdRequest request, Completion completion) {
-    pending.put(++lastCookie, new Pending(request, completion, env.ticker().read()));
+    if (pending.isEmpty()) {
+      waitingSinceNanos = env.ticker().read();
+    }
+    pending.put(++lastCookie, new Pending(request, completion));
     unsent.add(new RequestBatchWriter.Outgoing(request, lastCookie));
   }
 
@@ -246,15 +253,16 @@ public final class NonBlockingNbdConnection implements Closeable {
    * Checks that the server is still responding. The event loop calls this method several times per
    * second.
    *
+   * @param timeout the limit for a request, which begins when all earlier ones have been answered
    * @throws DeviceException of kind TIMEOUT if a request is overdue, or GONE if the host is down
    */
   public void checkTimeout(Duration timeout) throws DeviceException {
     long now = env.ticker().read();
-    long oldestAgeNanos = pending.isEmpty() ? 0 : now - pending.firstEntry().getValue().startNanos;
-    if (hostMonitor.isUnreachable(Math.min(oldestAgeNanos, now - lastReceiveNanos))) {
+    long waitingNanos = pending.isEmpty() ? 0 : now - waitingSinceNanos;
+    if (hostMonitor.isUnreachable(Math.min(waitingNanos, now - lastReceiveNanos))) {
       throw new DeviceException(IoFailure.GONE, "the server's host does not respond");
     }
-    if (oldestAgeNanos > timeout.toNanos()) {
+    if (waitingNanos > timeout.toNanos()) {
       throw new DeviceException(
           IoFailure.TIMEOUT,
           "the server has not answered a request for %d ms".formatted(timeout.toMillis()));
@@ -307,6 +315,9 @@ public final class NonBlockingNbdConnection implements Closeable {
     @Override
     public void onReply(long cookie, NbdRequest request) {
       largePayloads = request.length >= LARGE_PAYLOAD_BYTES;
+      if (pending.firstEntry().getKey() == cookie) {
+        waitingSinceNanos = lastReceiveNanos;
+      }
       pending.remove(cookie).completion.completed(request.serverError());
     }
   }

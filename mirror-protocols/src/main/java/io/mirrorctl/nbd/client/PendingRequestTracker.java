@@ -220,14 +220,11 @@ final class PendingRequestTracker {
     }
   }
 
-  /**
-   * Returns the send time of the oldest request in flight. If no request is in flight, returns the
-   * given default value.
-   */
-  long oldestSendNanos(long defaultNanos) {
+  /** Returns {@link InFlightRequestTable#waitingSince} for the requests in flight. */
+  long waitingSince(long nowNanos) {
     lock.lock();
     try {
-      return inFlight.oldestNanos(defaultNanos);
+      return inFlight.waitingSince(nowNanos);
     } finally {
       lock.unlock();
     }

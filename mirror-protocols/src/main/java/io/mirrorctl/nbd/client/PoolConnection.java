@@ -11,8 +11,8 @@ import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 
 /**
- * A connection that stays in the handshake phase, and carries requests to the server of a pool.
- * Connecting and each request are limited by the default connect timeout.
+ * A connection that stays in the handshake phase, and carries requests to the server of a pool. The
+ * default connect timeout limits connecting, and the silence of the server during a request.
  *
  * <p>Threading: one thread at a time. After a failure, the connection must be closed.
  */
@@ -64,6 +64,9 @@ final class PoolConnection implements AutoCloseable {
               "the server does not serve a pool" + reply.messageSuffix());
         }
         return text.toString(UTF_8);
+      }
+      if (!reply.data().hasRemaining()) {
+        channel.setDeadline(deadline(env));
       }
       byte[] part = new byte[reply.data().remaining()];
       reply.data().get(part);

@@ -4,7 +4,9 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.pool.ImageBuilds;
 import io.mirrorctl.core.pool.ImageChanges;
+import io.mirrorctl.core.pool.ImageFileName;
 import io.mirrorctl.core.pool.ImageProgress;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.PoolException;
@@ -14,9 +16,11 @@ import io.mirrorctl.nbd.PoolReply;
 import io.mirrorctl.nbd.PoolRequest;
 import java.io.IOException;
 import java.time.Instant;
+import java.util.OptionalLong;
+import java.util.function.BooleanSupplier;
 
 /** The images of a {@link RemotePool}, whose server exports each finished file under its name. */
-record RemoteImages(RemotePool pool) implements PoolImages {
+record RemoteImages(RemotePool pool) implements PoolImages, ImageBuilds {
   @Override
   public void prepare(SnapshotId id, MemberFileName member, long sizeBytes, int sectorBytes)
       throws PoolException {
@@ -93,5 +97,47 @@ record RemoteImages(RemotePool pool) implements PoolImages {
       throws PoolException {
     var request = new PoolRequest.CloneImage(id, member, dataOffset, from);
     return pool.require(pool.call(request), PoolReply.Cloned.class).position();
+  }
+
+  @Override
+  public ImageBuilds builds() {
+    return this;
+  }
+
+  @Override
+  public boolean prepareBuild(SnapshotId id, long sizeBytes, Base base, long growthBytes)
+      throws PoolException {
+    var request = new PoolRequest.PrepareBuild(id, sizeBytes, base, growthBytes);
+    return pool.require(pool.promise(request), PoolReply.Prepared.class).isReady();
+  }
+
+  @Override
+  public BlockDevice openPartialImage(SnapshotId id) throws IOException {
+    return pool.connect(ImageFileName.partialImage(id).toString(), new DeviceAccess.Exclusive());
+  }
+
+  @Override
+  public BlockDevice openPartialManifest(SnapshotId id) throws IOException {
+    return pool.connect(ImageFileName.partialManifest(id).toString(), new DeviceAccess.Exclusive());
+  }
+
+  @Override
+  public void finishBuild(SnapshotId id) throws PoolException {
+    var _ = pool.call(new PoolRequest.FinishBuild(id));
+  }
+
+  @Override
+  public void discardBuild(SnapshotId id) throws PoolException {
+    var _ = pool.call(new PoolRequest.DiscardBuild(id));
+  }
+
+  @Override
+  public boolean removeCopyIf(SnapshotId id, BooleanSupplier isNeedless) throws PoolException {
+    long ticket = pool.removalTicket();
+    if (!isNeedless.getAsBoolean()) {
+      return false;
+    }
+    var _ = pool.call(new PoolRequest.RemoveImage(id, OptionalLong.of(ticket)));
+    return true;
   }
 }

@@ -3,6 +3,7 @@ package io.mirrorctl.nbd.client;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.pool.FileOpeningException;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.MemberFileSize;
 import io.mirrorctl.core.pool.Pool;
@@ -27,7 +28,8 @@ import java.util.function.BooleanSupplier;
 
 /**
  * A pool that {@code serve-disk} serves. Each operation uses a connection of its own, and fails
- * with {@link Reason#UNAVAILABLE} after the default connect timeout of {@link NbdClientConfig}.
+ * with {@link Reason#UNAVAILABLE} if the server is silent for the default connect timeout of {@link
+ * NbdClientConfig}.
  *
  * @param server the address of the server; its export name is ignored
  * @param node the incarnation for which all operations are made; without one, the client can only
@@ -73,17 +75,17 @@ public record RemotePool(
 
   @Override
   public void create(MemberFileName file, MemberFileSize size) throws PoolException {
-    promise(new PoolRequest.Create(file, size));
+    var _ = promise(new PoolRequest.Create(file, size));
   }
 
   @Override
   public void extend(MemberFileName file, MemberFileSize size) throws PoolException {
-    promise(new PoolRequest.Extend(file, size));
+    var _ = promise(new PoolRequest.Extend(file, size));
   }
 
-  private void promise(PoolRequest.Operation operation) throws PoolException {
+  PoolReply promise(PoolRequest.Operation operation) throws PoolException {
     try {
-      var _ = call(operation);
+      return call(operation);
     } catch (PoolException e) {
       throw e.reason() == Reason.IN_USE
           ? new PoolException(Reason.MEASURING, String.valueOf(e.getMessage()), e)
@@ -103,12 +105,16 @@ public record RemotePool(
 
   @Override
   public boolean removeIf(MemberFileName file, BooleanSupplier isNeedless) throws PoolException {
-    long ticket = require(call(new PoolRequest.RemovalTicket()), PoolReply.Ticket.class).ticket();
+    long ticket = removalTicket();
     if (!isNeedless.getAsBoolean()) {
       return false;
     }
     var _ = call(new PoolRequest.Remove(file, OptionalLong.of(ticket)));
     return true;
+  }
+
+  long removalTicket() throws PoolException {
+    return require(call(new PoolRequest.RemovalTicket()), PoolReply.Ticket.class).ticket();
   }
 
   @Override
@@ -148,15 +154,14 @@ public record RemotePool(
 
   BlockDevice connect(String file, DeviceAccess access) throws IOException {
     NbdClientConfig config = NbdClientConfig.DEFAULT.withTls(tls);
-    return NbdDevice.connect(
-        uri(file),
+    NbdClientConfig chosen =
         access instanceof DeviceAccess.ReadOnly
             ? config
                 .withReadOnly(true)
                 .withUser("a reader of the pool")
                 .withRetryLimit(READER_RETRY_LIMIT)
-            : config.withNode(node.orElseThrow(this::notANode)),
-        env);
+            : config.withNode(node.orElseThrow(this::notANode));
+    return FileOpeningException.await(() -> NbdDevice.connect(uri(file), chosen, env), env);
   }
 
   private PoolException notANode() {

@@ -5,6 +5,7 @@ import io.mirrorctl.core.block.WriteThroughDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.NbdProtocolConstants;
+import io.mirrorctl.nbd.ReplicaService;
 import io.mirrorctl.nbd.SharedAttachLock;
 import io.mirrorctl.nbd.failover.FailoverService;
 import java.io.IOException;
@@ -41,6 +42,7 @@ public final class NbdExports {
   private final Map<String, UUID> arrays = new ConcurrentHashMap<>();
   private final OutsideClients outsideClients = new OutsideClients();
   private volatile Optional<FailoverService> failover = Optional.empty();
+  private volatile Optional<ReplicaService> replicas = Optional.empty();
   private volatile Optional<ServedPool> pool = Optional.empty();
 
   /** Creates exports whose clients must flush to make their writes durable. */
@@ -64,6 +66,15 @@ public final class NbdExports {
 
   Optional<FailoverService> failover() {
     return failover;
+  }
+
+  /** Lets the holders of grants follow the volumes behind the exports. */
+  public void offerReplicas(ReplicaService service) {
+    replicas = Optional.of(service);
+  }
+
+  Optional<ReplicaService> replicas() {
+    return replicas;
   }
 
   /** Returns the clients that may use only some of the exports. */

@@ -2,6 +2,7 @@ package io.mirrorctl.nbd.server;
 
 import com.google.common.io.ByteArrayDataOutput;
 import com.google.common.io.ByteStreams;
+import com.google.common.primitives.Bytes;
 import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.PoolProtocol;
@@ -24,6 +25,12 @@ final class NbdOptionReplyWriter {
   /** Returns the encoded replies. */
   ByteBuffer toBytes() {
     return ByteBuffer.wrap(out.toByteArray());
+  }
+
+  /** Returns the encoded replies, followed by one that may be large. */
+  ByteBuffer reply(int type, byte[] data) {
+    writeHeader(type, data.length);
+    return ByteBuffer.wrap(Bytes.concat(out.toByteArray(), data));
   }
 
   NbdOptionReplyWriter ack() {

@@ -172,6 +172,11 @@ final class NbdServerConnection
   }
 
   @Override
+  public void allowStall() {
+    deadline = server.env().ticker().read() + server.config().stallTimeout().toNanos();
+  }
+
+  @Override
   public void onPathCheck() {
     checksPaths = true;
   }

@@ -2,6 +2,7 @@ package io.mirrorctl.nbd.server;
 
 import com.google.common.base.CharMatcher;
 import io.mirrorctl.core.block.DiskServerShutdownListener.Vote;
+import io.mirrorctl.core.pool.FileOpeningException;
 import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.DiskServerHealthSource;
 import io.mirrorctl.nbd.NbdProtocolConstants;
@@ -74,6 +75,9 @@ final class NbdServerHandshake {
      * @param pauseEnded true if the pause ends because the next option has begun to arrive
      */
     void resetDeadline(boolean pauseEnded);
+
+    /** Gives a replica, whose link may be slow, the time of an established session. */
+    void allowStall();
 
     /** Records that the client checks the paths of disks over this connection. */
     void onPathCheck();
@@ -186,14 +190,18 @@ final class NbdServerHandshake {
   /** Handles a handshake option for which the protocol allows an error reply. */
   private Step handleOption(int option, int length) throws IOException, InterruptedException {
     var replies = new NbdOptionReplyWriter(option);
-    // One failover option carries the heartbeats for all arrays of a host.
-    if (length > MAX_OPTION_BYTES
-        && (option != NbdProtocolConstants.OPT_FAILOVER || access.isStranger())) {
+    // One option carries the heartbeats for all arrays of a host, or the hashes of a replica.
+    boolean mayBeLarge =
+        option == NbdProtocolConstants.OPT_FAILOVER || option == NbdProtocolConstants.OPT_REPLICATE;
+    if (length > MAX_OPTION_BYTES && (!mayBeLarge || access.isStranger())) {
       input.skip(length);
       replies.error(
           NbdProtocolConstants.REP_ERR_TOO_BIG,
           "%d bytes of option data exceed the limit".formatted(length));
       return sendReplies(replies);
+    }
+    if (option == NbdProtocolConstants.OPT_REPLICATE && !access.isStranger()) {
+      admission.allowStall();
     }
     ByteBuffer bytes = ByteBuffer.allocate(length);
     input.readFully(bytes);
@@ -268,7 +276,13 @@ final class NbdServerHandshake {
         case NbdProtocolConstants.OPT_OTHER_NODES -> handleOtherNodes(data, replies);
         case NbdProtocolConstants.OPT_FAILOVER ->
             FailoverOption.handle(server, access, bytes, replies);
-        case PoolProtocol.OPT_POOL -> PoolOption.handle(server, bytes, replies);
+        case NbdProtocolConstants.OPT_REPLICATE -> {
+          new ReplicateOption(transport, admission::allowStall)
+              .handle(server, access, bytes.array());
+          return Step.NEXT_OPTION;
+        }
+        case PoolProtocol.OPT_POOL ->
+            PoolOption.handle(server, bytes, replies, this::keepPoolClientWaiting);
         case NbdProtocolConstants.OPT_TEST_READ ->
             ExportTestRead.handle(server, access, data, replies);
         case NbdProtocolConstants.OPT_PLAIN_CLIENTS -> tls.reportPlainClients(data, replies);
@@ -311,6 +325,13 @@ final class NbdServerHandshake {
   private Step sendReplies(NbdOptionReplyWriter replies) throws IOException {
     transport.write(replies.toBytes());
     return Step.NEXT_OPTION;
+  }
+
+  private void keepPoolClientWaiting() throws IOException {
+    admission.resetDeadline(true);
+    var empty = new NbdOptionReplyWriter(PoolProtocol.OPT_POOL);
+    empty.poolPart(new byte[0]);
+    sendReplies(empty);
   }
 
   private void handleList(OptionDataReader data, NbdOptionReplyWriter replies)
@@ -358,7 +379,11 @@ final class NbdServerHandshake {
     Optional<Export> found = access.find(name);
     if (found.isEmpty()) {
       return sendReplies(
-          replies.error(NbdProtocolConstants.REP_ERR_UNKNOWN, "no export \"%s\"".formatted(name)));
+          replies.error(
+              NbdProtocolConstants.REP_ERR_UNKNOWN,
+              access.isOpening(name)
+                  ? FileOpeningException.REASON
+                  : "no export \"%s\"".formatted(name)));
     }
     Export export = found.get();
     if (wanted.contains(NbdProtocolConstants.INFO_NAME)) {

@@ -38,8 +38,15 @@ public final class OutsideClients {
    * What the holder of a certificate may do.
    *
    * @param client the name of the holder
+   * @param replicates the array of which the holder is a replica
    */
-  public record Rights(String client, Set<UUID> arrays, boolean readOnly) {
+  public record Rights(
+      String client, Set<UUID> arrays, boolean readOnly, Optional<UUID> replicates) {
+
+    public Rights(String client, Set<UUID> arrays, boolean readOnly) {
+      this(client, arrays, readOnly, Optional.empty());
+    }
+
     public Rights {
       arrays = Set.copyOf(arrays);
     }

@@ -47,6 +47,7 @@ final class PeerAccess {
           NbdProtocolConstants.OPT_REVOKE,
           NbdProtocolConstants.OPT_OTHER_NODES,
           NbdProtocolConstants.OPT_FAILOVER,
+          NbdProtocolConstants.OPT_REPLICATE,
           NbdProtocolConstants.OPT_TEST_READ,
           NbdProtocolConstants.OPT_TEST_PATH);
 
@@ -133,6 +134,11 @@ final class PeerAccess {
     return limits.isEmpty() || limits.get().arrays().contains(array);
   }
 
+  /** Returns the array of a replica's grant. Hosts and other clients have none. */
+  Optional<UUID> replicatedArray() {
+    return limits.flatMap(Rights::replicates);
+  }
+
   boolean isReadOnly() {
     return limits.filter(Rights::readOnly).isPresent();
   }
@@ -153,6 +159,11 @@ final class PeerAccess {
       return all.size() == 1 ? Optional.of(all.getFirst()) : Optional.empty();
     }
     return exports.find(name).filter(this::allows);
+  }
+
+  /** Returns whether an export that was not found is a file that its pool is still opening. */
+  boolean isOpening(String name) {
+    return limits.isEmpty() && exports.pool().filter(pool -> pool.isOpening(name)).isPresent();
   }
 
   void disconnect(String reason) {

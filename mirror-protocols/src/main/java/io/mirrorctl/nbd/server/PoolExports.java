@@ -14,7 +14,8 @@ import java.util.concurrent.ConcurrentHashMap;
  * The files of a served pool that are open, each with its export. A file is opened when a client
  * asks for it, and closed after it has been unused for a while.
  *
- * <p>Threading: any thread may look up exports. Calls that open or close them must not overlap.
+ * <p>Threading: any thread may look up exports. Calls that open or close the same file must not
+ * overlap.
  */
 final class PoolExports {
   /** How long an export without sessions stays open, so that a handshake can finish. */
@@ -67,14 +68,21 @@ final class PoolExports {
     return true;
   }
 
-  /** Closes the files that no client has used recently. */
-  void closeIdle() throws InterruptedException {
-    for (Map.Entry<String, OpenFile> file : files.entrySet()) {
-      if (env.millis() - file.getValue().requestedMillis() >= IDLE_TIMEOUT.toMillis()
-          && !hasSessions(file.getKey())) {
-        var _ = closeUnlessWritten(file.getKey());
-      }
-    }
+  /** Returns the files that no client has used recently. */
+  List<String> idle() {
+    return files.keySet().stream().filter(this::isIdle).toList();
+  }
+
+  boolean isIdle(String file) {
+    OpenFile open = files.get(file);
+    return open != null
+        && env.millis() - open.requestedMillis() >= IDLE_TIMEOUT.toMillis()
+        && !hasSessions(file);
+  }
+
+  /** Returns whether a file is open, and has been requested or used recently. */
+  boolean isActive(String file) {
+    return files.containsKey(file) && !isIdle(file);
   }
 
   /** Ends all sessions, and closes all files. */

@@ -21,7 +21,7 @@ record PoolMount(
     PoolOwnership ownership,
     PoolExports exports) {
   private static final String FENCES = ".mirrorctl-fences";
-  private static final String OWNER = ".mirrorctl-owner";
+  static final String OWNER = ".mirrorctl-owner";
 
   /** Loads the state. The result owns the directory, but after a failure the caller still does. */
   static PoolMount load(OpenDirectory directory, UUID storageId, Env env) throws PoolException {

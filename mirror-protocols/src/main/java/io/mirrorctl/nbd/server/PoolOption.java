@@ -14,7 +14,11 @@ import java.util.Optional;
 final class PoolOption {
   private PoolOption() {}
 
-  static void handle(NbdServerContext server, ByteBuffer data, NbdOptionReplyWriter replies)
+  static void handle(
+      NbdServerContext server,
+      ByteBuffer data,
+      NbdOptionReplyWriter replies,
+      ServedPool.Client client)
       throws InterruptedException {
     Optional<ServedPool> pool = server.exports().pool();
     if (pool.isEmpty()) {
@@ -23,7 +27,7 @@ final class PoolOption {
     }
     String reply;
     try {
-      reply = PoolProtocol.encodeSuccess(pool.get().execute(decode(data)));
+      reply = PoolProtocol.encodeSuccess(pool.get().execute(decode(data), client));
     } catch (PoolException e) {
       reply = PoolProtocol.encodeFailure(e);
     }

@@ -5,10 +5,15 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.OpenDirectory;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.pool.BackgroundOpens;
 import io.mirrorctl.core.pool.DirectoryPool;
+import io.mirrorctl.core.pool.FileOpeningException;
 import io.mirrorctl.core.pool.ImageFileName;
 import io.mirrorctl.core.pool.MemberFileName;
+import io.mirrorctl.core.pool.PoolActivity;
 import io.mirrorctl.core.pool.PoolException;
 import io.mirrorctl.core.pool.PoolException.Reason;
 import io.mirrorctl.core.pool.PoolMarker;
@@ -25,9 +30,10 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
-import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.Predicate;
 import java.util.function.UnaryOperator;
 import org.jspecify.annotations.Nullable;
 
@@ -40,14 +46,18 @@ import org.jspecify.annotations.Nullable;
  * Files that clients have open stay in use even if the directory is hidden or lazily unmounted, as
  * a served disk file does. Their sessions are ended only if the file system has failed.
  *
- * <p>Threading: thread-safe. If the file system hangs, a few threads block, and further requests
- * fail after a timeout.
+ * <p>Threading: thread-safe. An operation waits only for earlier ones on the same files ({@link
+ * PoolTurns}). It runs on a thread of its own, so that its client can be told to keep waiting. If
+ * the file system hangs, a few threads block for each file, and further requests fail.
  */
 public final class ServedPool implements Closeable {
   private static final System.Logger LOG = System.getLogger(ServedPool.class.getName());
 
   /** The longest wait for another request, which is shorter than a client's handshake timeout. */
   static final Duration WAIT_TIMEOUT = Duration.ofSeconds(5);
+
+  /** The interval at which a waiting client learns that the pool is working. */
+  private static final Duration SIGN_OF_LIFE = Duration.ofSeconds(2);
 
   private final DirectoryPool pool;
   private final ServedImages images;
@@ -56,16 +66,16 @@ public final class ServedPool implements Closeable {
   private final Env env;
   private final DiskFencingEnforcer refusing;
 
-  /** Held during each change, so that a fence can wait for the change. It is taken first. */
-  private final ReentrantLock changeLock = new ReentrantLock(true);
+  private final PoolTurns turns;
+  private final BackgroundOpens<Optional<Export>> opens;
 
-  /** Held while the directory is examined, and while it or one of its files is opened or closed. */
+  /** Held while the marker is checked, and while the directory is taken into use or released. */
   private final ReentrantLock mountLock = new ReentrantLock(true);
 
-  private volatile @Nullable PoolMount mount;
+  /** Held during a listing, so that hung listings occupy only one thread. */
+  private final ReentrantLock listingLock = new ReentrantLock(true);
 
-  /** The files that are being renamed or removed, and must not be opened. */
-  private final Set<String> withdrawn = ConcurrentHashMap.newKeySet();
+  private volatile @Nullable PoolMount mount;
 
   private volatile Runnable abortHandshakes = () -> {};
   private volatile Optional<String> unavailability = Optional.empty();
@@ -78,6 +88,21 @@ public final class ServedPool implements Closeable {
     T run() throws IOException, InterruptedException;
   }
 
+  private interface TimedWait {
+    /** Returns whether the wait has ended within the timeout. */
+    boolean await(Duration timeout) throws InterruptedException;
+  }
+
+  /** The sender of a request. */
+  interface Client {
+    /**
+     * Tells the client that the pool is working on its request.
+     *
+     * @throws IOException if the client has stopped waiting
+     */
+    void keepWaiting() throws IOException;
+  }
+
   /**
    * Creates an instance without accessing the pool.
    *
@@ -86,11 +111,13 @@ public final class ServedPool implements Closeable {
    */
   public ServedPool(DirectoryPool pool, String boot, UnaryOperator<BlockDevice> wrapper, Env env) {
     this.pool = pool;
-    this.images = new ServedImages(pool.images());
+    this.images = new ServedImages(pool);
     this.boot = boot;
     this.wrapper = wrapper;
     this.env = env;
     this.refusing = DiskFencingEnforcer.withoutStorage(env.ticker());
+    this.turns = new PoolTurns(env);
+    this.opens = new BackgroundOpens<>(pool, env);
   }
 
   /** Sets the action that ends all handshakes, which may refer to a directory that is given up. */
@@ -109,8 +136,8 @@ public final class ServedPool implements Closeable {
   }
 
   /**
-   * Checks the marker, closes idle files, and releases a directory that is no longer the pool. The
-   * server calls this method periodically.
+   * Checks the marker, starts to close idle files, and releases a directory that is no longer the
+   * pool. The server calls this method periodically.
    */
   public void maintain() throws PoolException, InterruptedException {
     var _ =
@@ -118,7 +145,7 @@ public final class ServedPool implements Closeable {
             mountLock,
             () -> {
               try {
-                check().mount().exports().closeIdle();
+                closeIdle(check().mount().exports());
               } catch (PoolException _) {
                 releaseIfUnused();
               }
@@ -126,20 +153,32 @@ public final class ServedPool implements Closeable {
             });
   }
 
+  private void closeIdle(PoolExports exports) {
+    for (String file : exports.idle()) {
+      if (turns.isUnused(file::equals)) {
+        BackgroundTasks.onCompletion(
+            Await.start(
+                env::ioWhenPossible,
+                inTurn(file, () -> exports.isIdle(file) && exports.closeUnlessWritten(file))),
+            (_, failure) -> {
+              if (failure != null) {
+                LOG.log(Level.WARNING, "cannot close {0}: {1}", file, failure);
+              }
+            });
+      }
+    }
+  }
+
   private void releaseIfUnused() throws IOException, InterruptedException {
     PoolMount old = mount;
-    if (old == null || !changeLock.tryLock()) {
-      return;
-    }
-    try {
-      if (!old.exports().hasSessions() || old.directory().hasFailed(PoolMarker.FILE_NAME)) {
-        mount = null;
-        old.fences().close();
-        abortHandshakes.run();
-        old.close();
-      }
-    } finally {
-      changeLock.unlock();
+    // An operation that is queued from now on checks the pool before it uses the mount.
+    if (old != null
+        && turns.isUnused(_ -> true)
+        && (!old.exports().hasSessions() || old.directory().hasFailed(PoolMarker.FILE_NAME))) {
+      mount = null;
+      old.fences().close();
+      abortHandshakes.run();
+      old.close();
     }
   }
 
@@ -169,6 +208,7 @@ public final class ServedPool implements Closeable {
     if (closed) {
       throw unavailable("its server is stopping");
     }
+    pool.checkWorking();
     OpenDirectory directory = pool.openDirectory();
     PoolMount current = mount;
     try {
@@ -190,7 +230,10 @@ public final class ServedPool implements Closeable {
     }
   }
 
-  /** Returns the export of a file. The result is empty if the file cannot be opened. */
+  /**
+   * Returns the export of a file. The result is empty if the file cannot be opened, or {@linkplain
+   * #isOpening not yet}.
+   */
   Optional<Export> find(String name) {
     if (MemberFileName.tryParse(name).isEmpty() && ServedImages.exportedFile(name).isEmpty()) {
       return Optional.empty();
@@ -200,10 +243,15 @@ public final class ServedPool implements Closeable {
       return current.exports().find(name);
     }
     try {
-      return holding(mountLock, () -> open(check().mount().exports(), name));
-    } catch (PoolException e) {
+      var _ = check();
+      return opens.open(
+          name, () -> inTurn(name, () -> open(check().mount().exports(), name)).run());
+    } catch (IOException e) {
       LOG.log(
-          e.reason() == Reason.FAILED ? Level.WARNING : Level.DEBUG,
+          e instanceof FileOpeningException
+                  || (e instanceof PoolException refusal && refusal.reason() != Reason.FAILED)
+              ? Level.DEBUG
+              : Level.WARNING,
           "cannot export {0}: {1}",
           name,
           e.getMessage());
@@ -213,12 +261,23 @@ public final class ServedPool implements Closeable {
     return Optional.empty();
   }
 
+  /**
+   * Returns whether a file for which {@link #find} has just returned nothing is worth waiting for.
+   */
+  boolean isOpening(String name) {
+    if (opens.isOpening(name)) {
+      return true;
+    }
+    // The file may have been opened since.
+    PoolMount current = mount;
+    return current != null && unavailability.isEmpty() && current.exports().isActive(name);
+  }
+
   private Optional<Export> open(PoolExports exports, String file)
       throws IOException, InterruptedException {
     Optional<Export> open = exports.find(file);
-    if (withdrawn.contains(file)
-        || (open.isPresent()
-            && (open.get().device().checkPath().isEmpty() || !exports.closeUnlessWritten(file)))) {
+    if (open.isPresent()
+        && (open.get().device().checkPath().isEmpty() || !exports.closeUnlessWritten(file))) {
       return open;
     }
     Optional<ImageFileName> image = ServedImages.exportedFile(file);
@@ -233,7 +292,7 @@ public final class ServedPool implements Closeable {
   /** Returns the exports of all files that can be opened. */
   List<Export> all() {
     try {
-      return holding(mountLock, pool::list).stream()
+      return holding(listingLock, pool::list).stream()
           .flatMap(file -> find(file.name().toString()).stream())
           .toList();
     } catch (PoolException e) {
@@ -245,7 +304,7 @@ public final class ServedPool implements Closeable {
   }
 
   /** Executes a request. */
-  PoolReply execute(PoolRequest request) throws PoolException, InterruptedException {
+  PoolReply execute(PoolRequest request, Client client) throws PoolException, InterruptedException {
     if (!request.pool().equals(pool.uuid())) {
       throw unavailable(
           "this server serves pool %s instead of %s; check the address"
@@ -258,7 +317,7 @@ public final class ServedPool implements Closeable {
       if (request.node().isPresent()) {
         checkNode(check(), request.node().get());
       }
-      return new PoolReply.Status(holding(mountLock, pool::status));
+      return new PoolReply.Status(holding(listingLock, pool::status));
     }
     NodeIdentity node =
         request
@@ -268,23 +327,59 @@ public final class ServedPool implements Closeable {
                     Reason.NOT_OWNER,
                     "only the nodes of its cluster may change pool " + pool.path()));
     if (request.operation() instanceof PoolRequest.Claim(String cluster)) {
-      claim(node, cluster);
+      claim(node, cluster, client);
       return new PoolReply.Done();
     }
-    if (request.operation() instanceof PoolRequest.ImageOperation operation
-        && ServedImages.changesNoFile(operation)) {
-      checkNode(check(), node);
-      return images.execute(operation, _ -> false);
-    }
-    fence(node, request.operation() instanceof PoolRequest.Fence(var all) ? all : Map.of());
-    return holding(
-        changeLock,
+    return switch (request.operation()) {
+      case PoolRequest.ActivateImage activate -> {
+        checkNode(check(), node);
+        yield images.execute(activate, _ -> false);
+      }
+      case PoolRequest.QueryProgress query -> query(query, node, client);
+      case PoolRequest.QueryChanges query -> query(query, node, client);
+      default -> change(request.operation(), node, client);
+    };
+  }
+
+  private PoolReply query(PoolRequest.ImageOperation query, NodeIdentity node, Client client)
+      throws PoolException, InterruptedException {
+    checkNode(check(), node);
+    // A query excludes only its own repetitions, which limits the threads.
+    return run(
+        turns.take(Set.of(query.toString()), Optional.empty()),
+        client,
+        () -> images.execute(query, _ -> false));
+  }
+
+  private PoolReply change(PoolRequest.Operation operation, NodeIdentity node, Client client)
+      throws PoolException, InterruptedException {
+    fence(node, operation instanceof PoolRequest.Fence(var all) ? all : Map.of(), client);
+    return run(
+        turns.take(files(operation), Optional.of(node)),
+        client,
         () -> {
-          // The node may have been fenced while it waited for the lock.
+          // The node may have been fenced while it waited. A later fence waits for this change.
           Checked checked = check();
           checkNode(checked, node);
-          return change(checked.mount().exports(), request.operation());
+          return apply(checked.mount().exports(), operation);
         });
+  }
+
+  private static Set<String> files(PoolRequest.Operation operation) {
+    return switch (operation) {
+      case PoolRequest.Create create -> Set.of(create.file().toString());
+      case PoolRequest.Extend extend -> Set.of(extend.file().toString());
+      case PoolRequest.Remove remove -> Set.of(remove.file().toString());
+      case PoolRequest.Rename(var from, var to) ->
+          Set.copyOf(List.of(from.toString(), to.toString()));
+      case PoolRequest.ImageOperation image -> ServedImages.files(image);
+      case PoolRequest.Claim _ -> Set.of(PoolMount.OWNER);
+      case PoolRequest.Fence _,
+          PoolRequest.RemovalTicket _,
+          PoolRequest.Status _,
+          PoolRequest.Supports _ ->
+          Set.of();
+    };
   }
 
   private void checkNode(Checked checked, NodeIdentity node) throws PoolException {
@@ -296,8 +391,11 @@ public final class ServedPool implements Closeable {
     }
   }
 
-  /** Fences the departed nodes, and the earlier incarnations of the requesting node. */
-  private void fence(NodeIdentity node, Map<Integer, Long> departed)
+  /**
+   * Fences the departed nodes, and the earlier incarnations of the requesting node. It then waits
+   * for the changes that fenced nodes or an earlier owner have begun.
+   */
+  private void fence(NodeIdentity node, Map<Integer, Long> departed, Client client)
       throws PoolException, InterruptedException {
     Checked checked = check();
     checkNode(checked, node);
@@ -310,13 +408,19 @@ public final class ServedPool implements Closeable {
     } catch (IOException e) {
       throw failed(e);
     }
+    Predicate<NodeIdentity> isExcluded =
+        other ->
+            !other.cluster().equals(node.cluster()) || checked.mount().fences().isFenced(other);
+    await(timeout -> turns.awaitChanges(isExcluded, timeout), client);
   }
 
-  private void claim(NodeIdentity node, String cluster) throws PoolException, InterruptedException {
+  private void claim(NodeIdentity node, String cluster, Client client)
+      throws PoolException, InterruptedException {
     checkName(cluster).mount().ownership().awaitQuietPeriod(node.cluster());
     var _ =
-        holding(
-            changeLock,
+        run(
+            turns.take(files(new PoolRequest.Claim(cluster)), Optional.empty()),
+            client,
             () -> {
               checkName(cluster).mount().ownership().claim(cluster, node.cluster());
               return true;
@@ -334,64 +438,51 @@ public final class ServedPool implements Closeable {
     return checked;
   }
 
-  private PoolReply change(PoolExports exports, PoolRequest.Operation operation)
+  private PoolReply apply(PoolExports exports, PoolRequest.Operation operation)
       throws IOException, InterruptedException {
-    try {
-      switch (operation) {
-        case PoolRequest.Create(var file, var size) -> {
-          pool.create(file, size);
-          remeasure(exports, file);
-        }
-        case PoolRequest.Extend(var file, var size) -> {
-          pool.extend(file, size);
-          remeasure(exports, file);
-        }
-        case PoolRequest.Rename(var from, var to) -> {
-          withdraw(exports, from, false);
-          pool.rename(from, to);
-        }
-        case PoolRequest.RemovalTicket _ -> {
-          return new PoolReply.Ticket(pool.removalTicket());
-        }
-        case PoolRequest.Remove(var file, var ticket) -> {
-          withdraw(exports, file, true);
-          pool.remove(file, ticket);
-        }
-        case PoolRequest.ImageOperation image -> {
-          return images.execute(image, file -> tryWithdraw(exports, file, true));
-        }
-        case PoolRequest.Fence _,
-            PoolRequest.Status _,
-            PoolRequest.Supports _,
-            PoolRequest.Claim _ -> {}
+    switch (operation) {
+      case PoolRequest.Create(var file, var size) -> {
+        pool.create(file, size);
+        remeasure(exports, file);
       }
-      return new PoolReply.Done();
-    } finally {
-      withdrawn.clear();
+      case PoolRequest.Extend(var file, var size) -> {
+        pool.extend(file, size);
+        remeasure(exports, file);
+      }
+      case PoolRequest.Rename(var from, var to) -> {
+        withdraw(exports, from, false);
+        pool.rename(from, to);
+      }
+      case PoolRequest.RemovalTicket _ -> {
+        return new PoolReply.Ticket(pool.removalTicket());
+      }
+      case PoolRequest.Remove(var file, var ticket) -> {
+        withdraw(exports, file, true);
+        pool.remove(file, ticket);
+      }
+      case PoolRequest.ImageOperation image -> {
+        return images.execute(image, file -> tryWithdraw(exports, file, true));
+      }
+      case PoolRequest.Fence _,
+          PoolRequest.Status _,
+          PoolRequest.Supports _,
+          PoolRequest.Claim _ -> {}
+    }
+    return new PoolReply.Done();
+  }
+
+  private static void remeasure(PoolExports exports, MemberFileName file) throws IOException {
+    Optional<Export> export = exports.find(file.toString());
+    if (export.isPresent()) {
+      long _ = export.get().device().remeasure();
     }
   }
 
-  private void remeasure(PoolExports exports, MemberFileName file)
-      throws PoolException, InterruptedException {
-    var _ =
-        holding(
-            mountLock,
-            () -> {
-              Optional<Export> export = exports.find(file.toString());
-              return export.isPresent() ? export.get().device().remeasure() : 0;
-            });
-  }
-
-  /** Closes a file, and keeps it closed until the end of the change. */
-  private boolean tryWithdraw(PoolExports exports, String file, boolean respectReaders)
-      throws PoolException, InterruptedException {
+  /** Closes a file. The turn of the change keeps it from being opened again. */
+  private static boolean tryWithdraw(PoolExports exports, String file, boolean respectReaders)
+      throws InterruptedException {
     exports.awaitDisconnected(file);
-    return holding(
-        mountLock,
-        () -> {
-          withdrawn.add(file);
-          return !(respectReaders && exports.hasSessions(file)) && exports.closeUnlessWritten(file);
-        });
+    return !(respectReaders && exports.hasSessions(file)) && exports.closeUnlessWritten(file);
   }
 
   private void withdraw(PoolExports exports, MemberFileName file, boolean respectReaders)
@@ -400,6 +491,70 @@ public final class ServedPool implements Closeable {
       throw new PoolException(
           Reason.IN_USE,
           "a client has %s open; stop the array that uses it".formatted(pool.location(file)));
+    }
+  }
+
+  /** Runs an action in its turn. Once it has begun, it continues even if the client leaves. */
+  private <T> T run(PoolTurns.Turn turn, Client client, Action<T> action)
+      throws PoolException, InterruptedException {
+    CompletableFuture<T> result;
+    try {
+      await(turn::await, client);
+      result = Await.start(env::ioWhenPossible, () -> perform(turn, action));
+    } catch (PoolException | InterruptedException | RuntimeException | Error e) {
+      turn.close();
+      throw e;
+    }
+    await(timeout -> Await.completesWithin(result, timeout), client);
+    try {
+      return Await.join(result);
+    } catch (PoolException e) {
+      throw e;
+    } catch (IOException e) {
+      throw failed(e);
+    }
+  }
+
+  /** Queues an action that has no client, and returns the task that must then run it. */
+  private <T> Await.Task<T> inTurn(String file, Action<T> action) {
+    PoolTurns.Turn turn = turns.take(Set.of(file), Optional.empty());
+    return () ->
+        perform(
+            turn,
+            () -> {
+              await(turn::await, () -> {});
+              return action.run();
+            });
+  }
+
+  private <T> T perform(PoolTurns.Turn turn, Action<T> action) throws IOException {
+    try (turn;
+        Closeable _ = pool.activity().begin()) {
+      return action.run();
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw new InterruptedIOException("interrupted while working in pool " + pool.path());
+    }
+  }
+
+  /** Waits for as long as the pool is working and the client is waiting. */
+  private void await(TimedWait end, Client client) throws PoolException, InterruptedException {
+    long deadline = env.millis() + PoolActivity.LONGEST_OPERATION.toMillis();
+    while (!end.await(SIGN_OF_LIFE)) {
+      pool.checkWorking();
+      if (closed) {
+        throw unavailable("its server is stopping");
+      }
+      if (env.millis() >= deadline) {
+        throw unavailable(
+            "a request has not completed in %d minutes; check its disk and the kernel's log"
+                .formatted(PoolActivity.LONGEST_OPERATION.toMinutes()));
+      }
+      try {
+        client.keepWaiting();
+      } catch (IOException e) {
+        throw failed(e);
+      }
     }
   }
 
@@ -433,6 +588,18 @@ public final class ServedPool implements Closeable {
   @Override
   public void close() throws IOException {
     closed = true;
+    try {
+      if (!turns.awaitAll(PoolActivity.LONGEST_OPERATION)) {
+        throw unavailable("an earlier request has not completed; check its disk");
+      }
+      closeMount();
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw new InterruptedIOException("interrupted while closing pool " + pool.path());
+    }
+  }
+
+  private void closeMount() throws IOException, InterruptedException {
     mountLock.lock();
     try {
       PoolMount last = mount;
@@ -440,9 +607,6 @@ public final class ServedPool implements Closeable {
       if (last != null) {
         last.close();
       }
-    } catch (InterruptedException e) {
-      Thread.currentThread().interrupt();
-      throw new InterruptedIOException("interrupted while closing pool " + pool.path());
     } finally {
       mountLock.unlock();
     }

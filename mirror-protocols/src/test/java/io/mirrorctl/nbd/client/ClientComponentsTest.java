@@ -118,7 +118,20 @@ class ClientComponentsTest {
     assertThat(second).isNotEqualTo(first);
     assertThatExceptionOfType(ProtocolViolation.class).isThrownBy(() -> slots.find(first));
     assertThatExceptionOfType(ProtocolViolation.class).isThrownBy(() -> slots.find(-1));
-    assertThat(slots.oldestNanos(99)).isEqualTo(20);
+    assertThat(slots.waitingSince(99)).isEqualTo(20);
+  }
+
+  @Test
+  void theTimeoutOfARequestRestartsOnlyWhenAnEarlierOneIsAnswered() {
+    var slots = new InFlightRequestTable();
+    long earlier = slots.add(NbdRequest.flush(), 10);
+    long _ = slots.add(NbdRequest.flush(), 11);
+    long later = slots.add(NbdRequest.flush(), 12);
+    assertThat(slots.waitingSince(20)).isEqualTo(10);
+    slots.remove(earlier);
+    assertThat(slots.waitingSince(30)).isEqualTo(30);
+    slots.remove(later);
+    assertThat(slots.waitingSince(40)).isEqualTo(30);
   }
 
   @Test

@@ -53,6 +53,30 @@ class PlantedImageBugsTest {
   }
 
   @Test
+  void aRewriteThatUndoesAWriteIsFound() throws Exception {
+    HostPrerequisites.requireRoot();
+    HostPrerequisites.requirePrograms("mkfs.xfs", "xfs_io");
+    PlantedBug.of(
+            "defragmentation overlooks a write that is in flight",
+            "core/block/ChangeWatch",
+            "inFlight.forEach(this::exclude);",
+            "")
+        .assertFoundBy(
+            "core.pool.DefragmenterTest#changesDuringTheCopyAreKept", "the changed blocks");
+  }
+
+  @Test
+  void aCloneOfAChangedPieceIsFound() throws Exception {
+    PlantedBug.of(
+            "a large clone includes a piece that has changed",
+            "core/pool/PieceScheduler",
+            "first < 0 ? end - piece : first",
+            "end - piece")
+        .assertFoundBy(
+            SLOT + "aLargeCloneEndsBeforeAPieceThatMayHaveChanged", "the first wrong byte");
+  }
+
+  @Test
   void anIgnoredBitmapIsFound() throws Exception {
     PlantedBug.of(
             "a manifest takes over the checksums of a dirty chunk",

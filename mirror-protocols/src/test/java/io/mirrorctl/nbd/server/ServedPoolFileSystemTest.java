@@ -9,6 +9,8 @@ import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.HostCommands;
+import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.MemberFileSize;
@@ -74,6 +76,25 @@ class ServedPoolFileSystemTest {
             .isInstanceOfSatisfying(
                 DeviceException.class,
                 e -> assertThat(e.failure()).isEqualTo(IoFailure.VOLATILE_LOSS));
+      }
+    }
+  }
+
+  @Test
+  void aFileSystemThatHangsIsReportedAlthoughItCanBeListed() throws Exception {
+    HostPrerequisites.requirePrograms("fsfreeze");
+    try (var disk = MountedImage.create(root, "xfs", 512);
+        var served = new PoolServerFixture(disk.directory(), root.resolve("socket"))) {
+      Pool pool = served.as(FIRST);
+      pool.fence(Map.of());
+      HostCommands.run("fsfreeze", "--freeze", disk.directory().toString());
+      try {
+        assertRefused(Reason.UNAVAILABLE, () -> pool.create(FILE, SIZE));
+        assertRefused(Reason.UNAVAILABLE, pool::list);
+        served.pool.maintain();
+        assertThat(served.pool.unavailability().orElseThrow()).contains("is not responding");
+      } finally {
+        HostCommands.run("fsfreeze", "--unfreeze", disk.directory().toString());
       }
     }
   }

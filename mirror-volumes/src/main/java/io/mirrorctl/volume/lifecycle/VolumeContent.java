@@ -3,6 +3,7 @@ package io.mirrorctl.volume.lifecycle;
 import io.mirrorctl.core.pool.MemberFileSize;
 import io.mirrorctl.volume.state.VolumeRecords;
 import java.io.IOException;
+import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
 
@@ -11,8 +12,11 @@ import java.util.UUID;
  *
  * @param preferredPools the pools that can share their blocks with the new volume
  * @param dataBytes the most that is written to a file in any other pool, or 0 if that is unknown
+ * @param series the series of the replica that the volume continues. Only the preferred pools are
+ *     then used, so that no data is copied
  */
-public record VolumeContent(Set<UUID> preferredPools, long dataBytes, Filler filler) {
+public record VolumeContent(
+    Set<UUID> preferredPools, long dataBytes, Optional<UUID> series, Filler filler) {
 
   /**
    * Returns the storage that a file is expected to take from a pool, which is 0 if it shares its

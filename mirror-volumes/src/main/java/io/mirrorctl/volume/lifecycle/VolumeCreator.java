@@ -19,6 +19,7 @@ import io.mirrorctl.volume.state.Fills;
 import io.mirrorctl.volume.state.PoolInventory;
 import io.mirrorctl.volume.state.PoolListings;
 import io.mirrorctl.volume.state.PoolSurvey;
+import io.mirrorctl.volume.state.ReplicaIds;
 import io.mirrorctl.volume.state.VolumeContext;
 import io.mirrorctl.volume.state.VolumeFile;
 import io.mirrorctl.volume.state.VolumeLimits;
@@ -173,7 +174,11 @@ public final class VolumeCreator {
       }
       throw e;
     }
-    UUID uuid = context.env().randomUuid();
+    UUID uuid =
+        content
+            .flatMap(VolumeContent::series)
+            .map(series -> ReplicaIds.newVolumeOf(series, context.env().random()))
+            .orElseGet(context.env()::randomUuid);
     NamesakeRule.checkUnavailablePools(context, request.name(), uuid, survey, "use another name");
     try (var ownership = records.ownNew(uuid)) {
       Optional<VolumeRecord> planned =
@@ -225,9 +230,15 @@ public final class VolumeCreator {
       Optional<VolumeContent> content,
       PoolSurvey survey,
       VolumeRecords.View current)
-      throws ArrayException {
+      throws IOException {
     String name = request.name();
     checkLimit(name, current);
+    boolean isPromotion = content.flatMap(VolumeContent::series).isPresent();
+    if (!isPromotion && records.readReplication().replica(name).isPresent()) {
+      throw ArrayException.failed(
+          "%1$s is a replica; use another name, or make it a volume with mirrorctl promote %1$s"
+              .formatted(name));
+    }
     NamesakeRule.checkCreate(name, uuid, survey.unclaimed(current), survey.pools());
     MemberFileSize file = VolumeSizes.ofFile(size, context.slots());
     var need =
@@ -235,10 +246,13 @@ public final class VolumeCreator {
             file.bytes(),
             request.sectorBytes(),
             pool ->
-                content
-                    .map(data -> data.expectedBytes(pool.pool().uuid(), file))
-                    .flatMap(bytes ->
-                        admission.lackOfRoom(pool, file.bytes(), bytes, survey.pools(), current)));
+                isPromotion && !content.orElseThrow().preferredPools().contains(pool.pool().uuid())
+                    ? Optional.of(pool.pool().label() + " has no intact copy of the snapshot")
+                    : content
+                        .map(data -> data.expectedBytes(pool.pool().uuid(), file))
+                        .flatMap(bytes ->
+                            admission.lackOfRoom(
+                                pool, file.bytes(), bytes, survey.pools(), current)));
     List<PoolState> chosen =
         new Placement(survey.pools(), current, context.host().cluster().isPresent())
             .forNewVolume(

@@ -9,6 +9,7 @@ import io.mirrorctl.core.pool.SnapshotDescription;
 import io.mirrorctl.volume.snapshot.SnapshotCatalog;
 import io.mirrorctl.volume.state.MemberView;
 import io.mirrorctl.volume.state.PoolListings;
+import io.mirrorctl.volume.state.ReplicaIds;
 import io.mirrorctl.volume.state.RollbackRecord;
 import io.mirrorctl.volume.state.SnapshotInfo;
 import io.mirrorctl.volume.state.SnapshotRecord;
@@ -26,6 +27,8 @@ import java.util.UUID;
 
 /** The conditions under which a volume can be rolled back, and their refusals. No method blocks. */
 final class RollbackRules {
+  static final String SPACE_ADVICE = "delete snapshots, trim other volumes, or enlarge the pool";
+
   private static final DateTimeFormatter TIME =
       DateTimeFormatter.ofPattern("uuuuMMdd'T'HHmmss'Z'", Locale.ROOT).withZone(ZoneOffset.UTC);
 
@@ -43,7 +46,7 @@ final class RollbackRules {
     String label = target.id().label();
     String alternative =
         "; restore the snapshot as a new volume with mirrorctl create NAME --from " + label;
-    if (!target.array().equals(volume.uuid())) {
+    if (!ReplicaIds.belongsTo(target.array(), volume.uuid())) {
       throw refusal(
           volume, label + " belongs to another volume that had the same name" + alternative);
     }
@@ -83,17 +86,34 @@ final class RollbackRules {
                     one -> one.state() == SnapshotRecord.State.READY && one.label().equals(label)));
   }
 
-  /**
-   * Refuses a rollback whose data does not fit into the free space of a member's pool.
-   *
-   * @param isAllShared whether an undo snapshot keeps every block that is overwritten
-   */
+  /** What is known about the blocks that a rollback overwrites. */
+  enum Overwritten {
+    /** A new undo snapshot keeps all of them. */
+    KEPT,
+    /** The undo snapshot of an interrupted rollback keeps all that it has not reached. */
+    KEPT_EARLIER,
+    /** They may be those that were written since the last snapshot, which need no new space. */
+    UNKNOWN
+  }
+
+  /** Returns what is known about the blocks that the rollback with this record overwrites. */
+  static Overwritten overwritten(Rollbacks.Plan plan, RollbackRecord record) {
+    if (plan.takesUndo()) {
+      return Overwritten.KEPT;
+    }
+    // Undoing an interrupted rollback overwrites only what that rollback has written.
+    return record.forOperators().undo().isPresent()
+        ? Overwritten.KEPT_EARLIER
+        : Overwritten.UNKNOWN;
+  }
+
+  /** Refuses a rollback whose data does not fit into the free space of a member's pool. */
   static void checkSpace(
       VolumeRecord volume,
       MemberView members,
       PoolListings pools,
       long dataBytes,
-      boolean isAllShared)
+      Overwritten overwritten)
       throws ArrayException {
     Map<UUID, Long> neededByPool = new HashMap<>();
     for (VolumeFile file : volume.memberFiles()) {
@@ -102,19 +122,20 @@ final class RollbackRules {
         continue;
       }
       PoolSpace space = status.get().space();
-      if (!isAllShared && space.backsPromises(status.get().files(), 0)) {
+      if (overwritten != Overwritten.KEPT && space.backsPromises(status.get().files(), 0)) {
         continue;
       }
-      // What was written since the last snapshot is overwritten in place.
       long unshared =
-          isAllShared ? 0 : pools.listed(file).map(one -> one.snapshotBytes().orElse(0)).orElse(0L);
+          overwritten == Overwritten.UNKNOWN
+              ? pools.listed(file).map(one -> one.snapshotBytes().orElse(0)).orElse(0L)
+              : 0;
       long needed = neededByPool.merge(file.pool(), Math.max(0, dataBytes - unshared), Long::sum);
       long room = space.roomForRollbackBytes();
       if (needed > Math.max(0, room)) {
         throw refusal(
             volume,
-            "%s lacks %s for the restored data; delete snapshots, trim other volumes, or enlarge the pool"
-                .formatted(pools.label(file.pool()), ByteSize.format(needed - room)));
+            "%s lacks %s for the restored data; %s"
+                .formatted(pools.label(file.pool()), ByteSize.format(needed - room), SPACE_ADVICE));
       }
     }
   }

@@ -16,6 +16,7 @@ import io.mirrorctl.volume.snapshot.SnapshotRules;
 import io.mirrorctl.volume.snapshot.SnapshotTaker;
 import io.mirrorctl.volume.snapshot.Snapshots;
 import io.mirrorctl.volume.state.MemberView;
+import io.mirrorctl.volume.state.PoolListings;
 import io.mirrorctl.volume.state.RollbackRecord;
 import io.mirrorctl.volume.state.RunningVolume;
 import io.mirrorctl.volume.state.VolumeContext;
@@ -83,12 +84,18 @@ final class RollbackSteps {
     long undoMillis = context.env().millis() - start;
     Tally changes;
     RollbackRecord advice;
+    RollbackSpaceGuard space;
     try {
       changes = verify(source, undo);
+      PoolListings pools = context.pools().refresh();
       advice =
           new RollbackRecord(
               plan.target().id().label(),
               plan.incomplete() ? earlierUndo() : undo.map(SnapshotId::label));
+      MemberView members = MemberView.of(array);
+      RollbackRules.checkSpace(
+          volume, members, pools, changes.dataBytes, RollbackRules.overwritten(plan, advice));
+      space = new RollbackSpaceGuard(context, volume, members, pools, changes.dataBytes);
       context.records().writeRollback(volume.uuid(), Optional.of(advice));
       report(Phase.WRITING, 0, changes.bytes);
     } catch (IOException e) {
@@ -98,7 +105,7 @@ final class RollbackSteps {
     }
     isCancellable = false;
     try {
-      writeUntilDurable(source, changes.bytes);
+      writeUntilDurable(source, space, changes.bytes);
     } catch (IOException e) {
       throw interrupted(advice.forOperators(), e);
     }
@@ -148,7 +155,7 @@ final class RollbackSteps {
     }
   }
 
-  /** Reads everything that the rollback needs, and checks that it fits into the pools. */
+  /** Reads everything that the rollback needs. */
   private Tally verify(RollbackSource source, Optional<SnapshotId> undo) throws IOException {
     if (undo.isPresent()) {
       source.openUndo(undo.get());
@@ -159,17 +166,12 @@ final class RollbackSteps {
     } catch (ArrayException e) {
       throw source.isUndoAtFault(changes) ? RollbackRules.withoutUndo(volume, e) : e;
     }
-    RollbackRules.checkSpace(
-        volume,
-        MemberView.of(array),
-        context.pools().refresh(),
-        changes.dataBytes,
-        undo.isPresent());
     return changes;
   }
 
   /** Starts again after a failure, because an outage can also lose writes that had succeeded. */
-  private void writeUntilDurable(RollbackSource source, long totalBytes) throws IOException {
+  private void writeUntilDurable(RollbackSource source, RollbackSpaceGuard space, long totalBytes)
+      throws IOException {
     Duration delay = RETRY.first();
     for (int attempt = 1; ; attempt++) {
       try {
@@ -177,7 +179,7 @@ final class RollbackSteps {
           source.reopen();
           awaitIdenticalMembers();
         }
-        write(source, totalBytes);
+        write(source, space, totalBytes);
         return;
       } catch (IOException e) {
         if (attempt == MAX_ATTEMPTS
@@ -197,10 +199,11 @@ final class RollbackSteps {
     }
   }
 
-  private void write(RollbackSource source, long totalBytes) throws IOException {
+  private void write(RollbackSource source, RollbackSpaceGuard space, long totalBytes)
+      throws IOException {
     array.incomplete().set();
     try (var writer = new DifferenceWriter(device, context.env())) {
-      source.transferChanges(array, new Writes(writer, totalBytes));
+      source.transferChanges(array, new Writes(writer, space, totalBytes));
       writer.finish();
     }
     array.incomplete().clear();
@@ -295,16 +298,19 @@ final class RollbackSteps {
   /** Writes the changes, and reports the progress. */
   private final class Writes implements SnapshotDifference.Sink {
     private final DifferenceWriter writer;
+    private final RollbackSpaceGuard space;
     private final long totalBytes;
     private long doneBytes;
 
-    Writes(DifferenceWriter writer, long totalBytes) {
+    Writes(DifferenceWriter writer, RollbackSpaceGuard space, long totalBytes) {
+      this.space = space;
       this.writer = writer;
       this.totalBytes = totalBytes;
     }
 
     @Override
     public void data(long offset, ByteBuffer data) throws IOException {
+      space.beforeWriting(data.remaining());
       doneBytes += data.remaining();
       writer.data(offset, data);
     }

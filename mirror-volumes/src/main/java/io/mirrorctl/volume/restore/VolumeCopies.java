@@ -2,7 +2,6 @@ package io.mirrorctl.volume.restore;
 
 import com.google.common.io.Closer;
 import io.mirrorctl.core.array.ArrayException;
-import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.copy.CopyFault;
@@ -24,6 +23,7 @@ import io.mirrorctl.volume.snapshot.Snapshots;
 import io.mirrorctl.volume.space.CopyMeter;
 import io.mirrorctl.volume.state.CreatedVolume;
 import io.mirrorctl.volume.state.SnapshotInfo;
+import io.mirrorctl.volume.state.SnapshotRecord;
 import io.mirrorctl.volume.state.VolumeContext;
 import io.mirrorctl.volume.state.VolumeFile;
 import io.mirrorctl.volume.state.VolumeRecord;
@@ -33,13 +33,14 @@ import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.ArrayList;
 import java.util.Comparator;
-import java.util.HashSet;
 import java.util.LinkedHashMap;
+import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
+import java.util.stream.Collectors;
 
 /**
  * Reads snapshots, and creates volumes from snapshots and raw images; see docs/protocols/copies.md.
@@ -123,11 +124,36 @@ public final class VolumeCopies {
           new VolumeContent(
               snapshot.copies().keySet(),
               dataBytesOf(snapshot),
-              ownership -> fillClone(ownership, snapshot, progress));
+              Optional.empty(),
+              ownership -> fillClone(ownership, snapshot, progress, false));
       CreatedVolume volume =
           creator.create(
               fitted(request, original.sizeBytes(), original.sectorBytes()), content, dryRun);
       return new Cloned(volume, reader.faults());
+    }
+  }
+
+  /**
+   * Creates the volume that continues a replica from one of its snapshots. If the copies have no
+   * known fault, the volume gets their blocks and their checksums without reading the data.
+   */
+  public CreatedVolume continueSeries(SnapshotInfo received, int members, Progress progress)
+      throws IOException {
+    SnapshotRecord record = received.record();
+    Opened snapshot = openCopies(new Source(record.volume(), record.uuid().toString(), ""));
+    try (SnapshotReader reader = snapshot.reader()) {
+      boolean isIntact = !received.intactCopies().isEmpty();
+      var content =
+          new VolumeContent(
+              (isIntact ? received.intactCopies() : received.presentCopies())
+                  .stream().map(SnapshotInfo.Copy::pool).collect(Collectors.toSet()),
+              0,
+              Optional.of(record.array()),
+              ownership -> fillClone(ownership, snapshot, progress, isIntact));
+      var request = new VolumeRequest(record.volume(), 0, members, 0, List.of(), false);
+      SnapshotDescription image = reader.description();
+      return creator.create(
+          fitted(request, image.sizeBytes(), image.sectorBytes()), content, false);
     }
   }
 
@@ -151,7 +177,10 @@ public final class VolumeCopies {
     int sectorBytes = request.sectorBytes() == 0 ? 512 : request.sectorBytes();
     var content =
         new VolumeContent(
-            Set.of(), dataBytes, ownership -> fill(ownership, image, Map.of(), Set.of()));
+            Set.of(),
+            dataBytes,
+            Optional.empty(),
+            ownership -> fill(ownership, image, Map.of(), Set.of()));
     return creator.create(fitted(request, imageBytes, sectorBytes), content, dryRun);
   }
 
@@ -174,11 +203,12 @@ public final class VolumeCopies {
         request.coherent());
   }
 
-  private void fillClone(VolumeRecords.Ownership ownership, Opened snapshot, Progress progress)
+  private void fillClone(
+      VolumeRecords.Ownership ownership, Opened snapshot, Progress progress, boolean mayTrust)
       throws IOException {
     SnapshotDescription original = snapshot.reader().description();
     Map<VolumeFile, SnapshotCopy> shared = new LinkedHashMap<>();
-    Set<VolumeFile> spoiled = new HashSet<>();
+    Set<VolumeFile> spoiled = new LinkedHashSet<>();
     for (VolumeFile file : ownership.record().memberFiles()) {
       SnapshotCopy copy = snapshot.copies().get(file.pool());
       if (copy != null && share(ownership, original, file, progress)) {
@@ -186,6 +216,22 @@ public final class VolumeCopies {
       } else if (copy != null) {
         spoiled.add(file);
       }
+    }
+    SnapshotReader reader = snapshot.reader();
+    if (mayTrust
+        && reader.isCombined()
+        && reader.faults().isEmpty()
+        && shared.size() == ownership.record().memberFiles().size()) {
+      VolumeRecord record = ownership.record();
+      try (Closer open = Closer.create()) {
+        MemberFiller.adopt(
+            openMembers(record, shared, open),
+            layoutOf(record),
+            record.uuid(),
+            reader,
+            context.env());
+      }
+      return;
     }
     ImageSource reporting =
         sink ->
@@ -257,18 +303,12 @@ public final class VolumeCopies {
     VolumeRecord record = ownership.record();
     VolumeLayout layout = layoutOf(record);
     try (Closer open = Closer.create()) {
-      List<MemberFiller.Member> members = new ArrayList<>();
-      for (VolumeFile file : record.memberFiles()) {
-        BlockDevice device =
-            open.register(
-                pool(file.pool())
-                    .open(file.fileName().asTemporary(), new DeviceAccess.Exclusive()));
-        if (spoiled.contains(file)) {
-          device.writeZeroes(layout.dataOffsetBytes(), layout.sizeBytes(), WriteOption.NONE);
-        }
-        members.add(
-            new MemberFiller.Member(
-                device, Optional.ofNullable(shared.get(file)).map(copy -> copy::reportDamage)));
+      List<MemberFiller.Member> members = openMembers(record, shared, open);
+      for (VolumeFile file : spoiled) {
+        members
+            .get(record.memberFiles().indexOf(file))
+            .device()
+            .writeZeroes(layout.dataOffsetBytes(), layout.sizeBytes(), WriteOption.NONE);
       }
       MemberFiller.fill(
           members,
@@ -278,6 +318,20 @@ public final class VolumeCopies {
               image.transferTo(whileWanted(ownership, whileFitting(record, shared.keySet(), sink))),
           context.env());
     }
+  }
+
+  private List<MemberFiller.Member> openMembers(
+      VolumeRecord record, Map<VolumeFile, SnapshotCopy> shared, Closer open) throws IOException {
+    List<MemberFiller.Member> members = new ArrayList<>();
+    for (VolumeFile file : record.memberFiles()) {
+      members.add(
+          new MemberFiller.Member(
+              open.register(
+                  pool(file.pool())
+                      .open(file.fileName().asTemporary(), new DeviceAccess.Exclusive())),
+              Optional.ofNullable(shared.get(file)).map(copy -> copy::reportDamage)));
+    }
+    return members;
   }
 
   /** Ends a copy before it fills the pool of a file that shares no blocks. */

@@ -2,6 +2,7 @@ package io.mirrorctl.volume.snapshot;
 
 import com.google.common.collect.Comparators;
 import io.mirrorctl.core.pool.SnapshotId;
+import io.mirrorctl.volume.state.ReplicaIds;
 import io.mirrorctl.volume.state.SnapshotInfo;
 import io.mirrorctl.volume.state.SnapshotPolicy;
 import io.mirrorctl.volume.state.SnapshotRecord;
@@ -10,10 +11,12 @@ import java.time.Instant;
 import java.time.ZoneOffset;
 import java.time.format.DateTimeFormatter;
 import java.util.Comparator;
+import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.UUID;
@@ -26,8 +29,15 @@ import java.util.stream.Collectors;
  * @param policy a policy that is not off
  * @param snapshots all snapshots under the volume's name, including those of earlier volumes, the
  *     oldest first
+ * @param misdated the snapshots that have been seen with a time in the future. They are older than
+ *     their times say, even after the clock has passed those times
  */
-record ScheduleRules(UUID array, SnapshotPolicy policy, List<SnapshotInfo> snapshots, Instant now) {
+record ScheduleRules(
+    UUID array,
+    SnapshotPolicy policy,
+    List<SnapshotInfo> snapshots,
+    Set<UUID> misdated,
+    Instant now) {
   private static final DateTimeFormatter NAME =
       DateTimeFormatter.ofPattern("'auto-'uuuuMMdd'T'HH'00Z'", Locale.ROOT)
           .withZone(ZoneOffset.UTC);
@@ -36,11 +46,16 @@ record ScheduleRules(UUID array, SnapshotPolicy policy, List<SnapshotInfo> snaps
    * Returns the rules of a volume, given the {@linkplain Snapshots#list snapshots} of all volumes.
    */
   static ScheduleRules of(
-      VolumeRecord volume, SnapshotPolicy policy, List<SnapshotInfo> all, Instant now) {
+      VolumeRecord volume,
+      SnapshotPolicy policy,
+      List<SnapshotInfo> all,
+      Set<UUID> misdated,
+      Instant now) {
     return new ScheduleRules(
         volume.uuid(),
         policy,
         all.stream().filter(one -> one.record().volume().equals(volume.name())).toList(),
+        misdated,
         now);
   }
 
@@ -48,7 +63,7 @@ record ScheduleRules(UUID array, SnapshotPolicy policy, List<SnapshotInfo> snaps
   static boolean isOwn(SnapshotInfo snapshot, UUID array) {
     SnapshotRecord record = snapshot.record();
     return SnapshotId.isScheduled(record.uuid())
-        && record.array().equals(array)
+        && ReplicaIds.belongsTo(record.array(), array)
         && record.state() != SnapshotRecord.State.DELETED;
   }
 
@@ -70,7 +85,11 @@ record ScheduleRules(UUID array, SnapshotPolicy policy, List<SnapshotInfo> snaps
   }
 
   private boolean fillsItsPeriod(SnapshotInfo snapshot) {
-    return isOwn(snapshot, array) && !isLost(snapshot);
+    return isOwn(snapshot, array) && !isLost(snapshot) && !isMisdated(snapshot);
+  }
+
+  private boolean isMisdated(SnapshotInfo snapshot) {
+    return misdated.contains(snapshot.record().uuid());
   }
 
   /** Returns whether a current period has no snapshot, not even one that is being taken. */
@@ -91,8 +110,9 @@ record ScheduleRules(UUID array, SnapshotPolicy policy, List<SnapshotInfo> snaps
     // A policy that was set under a wrong clock must not postpone the alert.
     Instant earliest =
         since.isBefore(end.plus(SnapshotSchedules.MAX_DELAY)) ? since : Instant.EPOCH;
+    // Misdated snapshots count here, because this node's clock may be the one that is wrong.
     return snapshots.stream()
-        .filter(one -> fillsItsPeriod(one) && isReady(one))
+        .filter(one -> isOwn(one, array) && !isLost(one) && isReady(one))
         .map(one -> one.record().time())
         .filter(end::isAfter)
         .map(policy::nextPeriod)
@@ -129,23 +149,39 @@ record ScheduleRules(UUID array, SnapshotPolicy policy, List<SnapshotInfo> snaps
     // intact.
     Set<UUID> kept = kept(candidates);
     kept.addAll(kept(candidates.stream().filter(ScheduleRules::isReadable).toList()));
+    base().ifPresent(kept::add);
     return candidates.stream()
         .map(SnapshotInfo::record)
         .filter(one -> !kept.contains(one.uuid()))
         .toList();
   }
 
-  /** Returns, for each rule, the first snapshot in each of the newest periods that have one. */
+  /**
+   * Returns, for each rule, the first snapshot in each of the newest periods that have one. A
+   * period keeps its first misdated snapshot too, which must not displace the correct one.
+   */
   private Set<UUID> kept(List<SnapshotInfo> candidates) {
     Set<UUID> kept = new HashSet<>();
     policy
         .counts()
         .forEach((period, count) -> {
-          Map<Instant, UUID> first = new TreeMap<>(Comparator.reverseOrder());
-          candidates.forEach(
-              one -> first.putIfAbsent(period.start(one.record().time()), one.record().uuid()));
-          first.values().stream().limit(count).forEach(kept::add);
+          Map<Instant, Map<Boolean, UUID>> first = new TreeMap<>(Comparator.reverseOrder());
+          for (SnapshotInfo one : candidates) {
+            first
+                .computeIfAbsent(period.start(one.record().time()), _ -> new HashMap<>())
+                .putIfAbsent(isMisdated(one), one.record().uuid());
+          }
+          first.values().stream().limit(count).map(Map::values).forEach(kept::addAll);
         });
     return kept;
+  }
+
+  /** Returns the received snapshot on which the next transfer builds, in either direction. */
+  private Optional<UUID> base() {
+    return snapshots.stream()
+        .filter(one -> isOwn(one, array) && ReplicaIds.isReceived(one.record()))
+        .map(SnapshotInfo::record)
+        .max(Comparator.comparingLong(ReplicaIds::numberOf))
+        .map(SnapshotRecord::uuid);
   }
 }

@@ -3,6 +3,8 @@ package io.mirrorctl.volume.snapshot;
 import com.google.common.collect.HashBasedTable;
 import com.google.common.collect.Table;
 import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.copy.SnapshotReader;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.PoolImage;
 import io.mirrorctl.core.pool.SnapshotDescription;
 import io.mirrorctl.core.pool.SnapshotId;
@@ -53,6 +55,7 @@ public final class SnapshotCatalog {
   private final PoolInventory pools;
   private final SnapshotRecords records;
   private final SnapshotDamage damage;
+  private final Env env;
 
   /** What the manifests say about the snapshots without a record. */
   private final Map<UUID, SnapshotDescription> descriptions = new ConcurrentHashMap<>();
@@ -61,11 +64,20 @@ public final class SnapshotCatalog {
     this.host = context.host();
     this.pools = context.pools();
     this.records = records;
+    this.env = context.env();
     this.damage = new SnapshotDamage(pools);
   }
 
   SnapshotDamage damage() {
     return damage;
+  }
+
+  /** Opens copies of a snapshot, and records the damage that is found in them. */
+  SnapshotReader open(SnapshotId id, List<Copy> copies) throws IOException {
+    return new SnapshotReader(
+        id,
+        copies.stream().map(copy -> new PooledCopy(id, copy, pools, damage).forReader()).toList(),
+        env);
   }
 
   /** Implements {@link Snapshots#list}. */

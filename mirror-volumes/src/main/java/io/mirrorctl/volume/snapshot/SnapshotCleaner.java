@@ -15,8 +15,8 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * The idempotent steps that clean up after interrupted and deleted snapshots. Only {@link #collect}
- * removes a finished image, and only for a record that {@code delete} has marked.
+ * The idempotent steps that clean up after interrupted and deleted snapshots. {@link #collect}
+ * removes a finished image only for a record that {@code delete} has marked.
  *
  * <p>Threading: any thread of any node.
  */

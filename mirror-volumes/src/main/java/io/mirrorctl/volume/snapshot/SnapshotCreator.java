@@ -23,18 +23,23 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
+import java.util.function.Supplier;
 
 /**
  * Checks and records a new snapshot when it is its turn, and passes it to a {@link SnapshotTaker}.
  *
- * @param scheduledBy the UUID of the volume whose schedule takes the snapshot, if any does
+ * @param automatic describes a snapshot that no operator has requested
  */
 record SnapshotCreator(
     VolumeContext context,
     SnapshotRecords records,
     SnapshotCatalog catalog,
     SnapshotCleaner cleaner,
-    Optional<UUID> scheduledBy) {
+    Optional<Automatic> automatic) {
+
+  /** The volume of an automatic snapshot, and the source of its marked UUIDs. */
+  record Automatic(UUID array, Supplier<UUID> uuids) {}
+
   private static final Duration TURN_POLL_INTERVAL = Duration.ofMillis(100);
 
   /** How often a snapshot begins if its holds take too long. Each hold pauses the volume's I/O. */
@@ -86,9 +91,7 @@ record SnapshotCreator(
   }
 
   private UUID newUuid() {
-    return scheduledBy.isPresent()
-        ? SnapshotId.newScheduledUuid(context.env().random())
-        : context.env().randomUuid();
+    return automatic.map(Automatic::uuids).orElse(context.env()::randomUuid).get();
   }
 
   private static SnapshotInfo infoOf(SnapshotId id, List<SnapshotInfo> all) throws ArrayException {
@@ -165,7 +168,8 @@ record SnapshotCreator(
       throws IOException {
     VolumeRecord volume = volumes.ready(id.volume());
     SnapshotRules.checkNew(id, catalog.combine(snapshots));
-    if (!scheduledBy.map(volume.uuid()::equals).orElse(true)) {
+    SnapshotRules.checkTransfers(id, volume, snapshots.values());
+    if (!automatic.map(Automatic::array).map(volume.uuid()::equals).orElse(true)) {
       throw SnapshotRules.refusal(id, "its volume has been deleted");
     }
     SnapshotRules.checkWritable(id, volume);

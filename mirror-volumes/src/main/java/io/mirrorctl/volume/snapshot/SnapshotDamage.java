@@ -33,6 +33,11 @@ public final class SnapshotDamage {
     return unstored.contains(new Finding(snapshot, pool));
   }
 
+  /** Drops the finding for a copy that has been replaced. */
+  void forget(UUID snapshot, UUID pool) {
+    unstored.remove(new Finding(snapshot, pool));
+  }
+
   /** Stores a finding in its pool, unless that has been done. */
   public void store(SnapshotId id, UUID pool) throws IOException {
     if (isUnstored(id.uuid(), pool)) {

@@ -19,14 +19,16 @@ import java.util.function.Predicate;
 
 /**
  * The part of a {@link VolumeReconciler} pass that concerns snapshots. It compares values in
- * memory, and requests the steps of the {@link SnapshotCleaner} and the {@link SnapshotScheduler}.
+ * memory, and requests the steps of the {@link SnapshotCleaner}, the {@link SnapshotCopier} and the
+ * {@link SnapshotScheduler}.
  */
 public record SnapshotReconciler(
     VolumeContext context,
     SnapshotRecords records,
     SnapshotCatalog catalog,
     SnapshotCleaner cleaner,
-    SnapshotScheduler scheduler) {
+    SnapshotScheduler scheduler,
+    SnapshotCopier copier) {
 
   /** A step that is complete unless it throws. */
   @FunctionalInterface
@@ -38,12 +40,15 @@ public record SnapshotReconciler(
    * Requests the steps that are due.
    *
    * @param isRemoved whether no host has had a pool for so long that its trash is dropped
+   * @return the snapshots
    */
-  public void requestSteps(BackgroundSteps steps, Predicate<UUID> isRemoved) throws IOException {
+  public List<SnapshotInfo> requestSteps(BackgroundSteps steps, Predicate<UUID> isRemoved)
+      throws IOException {
     Map<UUID, SnapshotRecord> current = records.current();
     boolean isCoordinator = context.host().isCoordinator();
     List<SnapshotInfo> all = catalog.combine(current);
     scheduler.requestSteps(steps, all);
+    copier.requestSteps(steps, all, isRemoved);
     for (SnapshotInfo snapshot : all) {
       SnapshotRecord record = snapshot.record();
       SnapshotId id = record.id();
@@ -62,7 +67,7 @@ public record SnapshotReconciler(
         request(steps, id, "resolve", () -> cleaner.resolve(record));
       } else if (isCoordinator && record.state() == State.DELETED) {
         for (Copy copy : snapshot.copies()) {
-          if (isRemoved.test(copy.pool())) {
+          if (isRemoved.test(copy.pool()) || context.host().isReplaced(copy.pool())) {
             request(steps, id, copy.pool(), () -> cleaner.drop(id, copy.pool()));
           } else if (context.pools().cached().usable(copy.pool()).isPresent()) {
             steps.request(key(id, copy.pool()), id.label(), () -> cleaner.collect(id, copy.pool()));
@@ -73,6 +78,7 @@ public record SnapshotReconciler(
     if (isCoordinator) {
       context.pools().cached().all().forEach(pool -> requestSettling(steps, pool, current));
     }
+    return all;
   }
 
   private void requestSettling(

@@ -8,12 +8,16 @@ import io.mirrorctl.core.format.NameSyntax;
 import io.mirrorctl.core.pool.PoolStatus;
 import io.mirrorctl.core.pool.SnapshotId;
 import io.mirrorctl.volume.state.MemberView;
+import io.mirrorctl.volume.state.ReplicaIds;
+import io.mirrorctl.volume.state.Replication;
 import io.mirrorctl.volume.state.SnapshotInfo;
+import io.mirrorctl.volume.state.SnapshotRecord;
 import io.mirrorctl.volume.state.SnapshotRecord.State;
 import io.mirrorctl.volume.state.VolumeFile;
 import io.mirrorctl.volume.state.VolumeLimits;
 import io.mirrorctl.volume.state.VolumeRecord;
 import io.mirrorctl.volume.state.VolumeReport.PoolState;
+import java.util.Collection;
 import java.util.List;
 import java.util.Optional;
 
@@ -43,6 +47,16 @@ public final class SnapshotRules {
       throw ArrayException.failed(
           "%s cannot be taken, because the limit of %d snapshots has been reached; delete a snapshot first"
               .formatted(id.label(), VolumeLimits.MAX_SNAPSHOTS));
+    }
+  }
+
+  /** Limits what a replica can make its source retain, however many requests it sends at once. */
+  static void checkTransfers(SnapshotId id, VolumeRecord volume, Collection<SnapshotRecord> all)
+      throws ArrayException {
+    if (ReplicaIds.isTransfer(id)
+        && all.stream().filter(one -> ReplicaIds.isTransferOf(one, volume.uuid())).count()
+            >= Replication.MAX_TRANSFER_SNAPSHOTS) {
+      throw refusal(id, "the snapshots of earlier transfers are still in use; try again later");
     }
   }
 

@@ -7,6 +7,7 @@ import io.mirrorctl.volume.state.BackgroundSteps;
 import io.mirrorctl.volume.state.ScheduleRecord;
 import io.mirrorctl.volume.state.SnapshotInfo;
 import io.mirrorctl.volume.state.SnapshotListener;
+import io.mirrorctl.volume.state.SnapshotPolicy;
 import io.mirrorctl.volume.state.SnapshotRecord;
 import io.mirrorctl.volume.state.VolumeContext;
 import io.mirrorctl.volume.state.VolumeFile;
@@ -15,6 +16,7 @@ import io.mirrorctl.volume.state.WorkState;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.Comparator;
@@ -25,6 +27,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.stream.Collectors;
 
 /**
  * Takes and prunes the scheduled snapshots of the volumes that this node maintains; see
@@ -42,12 +45,16 @@ public final class SnapshotScheduler {
   /** Even a failed attempt can pause the volume's I/O and clone its members. */
   private static final Backoff RETRY = new Backoff(Duration.ofSeconds(5), Duration.ofMinutes(5));
 
+  /** How far another node's clock may be ahead before its snapshots count as misdated. */
+  private static final Duration MAX_CLOCK_SKEW = Duration.ofMinutes(5);
+
   /** The last failed attempt at a snapshot that is still due. */
   private record Failure(String name, String reason, long millis, Duration delay) {}
 
   private final VolumeContext context;
   private final Snapshots snapshots;
   private final Map<UUID, Failure> failures = new ConcurrentHashMap<>();
+  private volatile Set<UUID> misdated = Set.of();
   private volatile SnapshotListener listener = new SnapshotListener() {};
 
   public SnapshotScheduler(VolumeContext context, Snapshots snapshots) {
@@ -64,11 +71,33 @@ public final class SnapshotScheduler {
     return Optional.ofNullable(failures.get(array)).map(Failure::reason);
   }
 
+  /** Returns the rules of a volume at this moment. */
+  ScheduleRules rulesNow(VolumeRecord volume, SnapshotPolicy policy, List<SnapshotInfo> all) {
+    return ScheduleRules.of(volume, policy, all, misdated, context.env().wallClock().instant());
+  }
+
+  /** Returns the snapshots of a replica's series that a policy no longer keeps. */
+  public List<SnapshotRecord> expired(UUID series, SnapshotPolicy policy, List<SnapshotInfo> all) {
+    return new ScheduleRules(series, policy, all, misdated, context.env().wallClock().instant())
+        .expired();
+  }
+
+  private void findMisdated(List<SnapshotInfo> all) {
+    Instant limit = context.env().wallClock().instant().plus(MAX_CLOCK_SKEW);
+    misdated =
+        all.stream()
+            .map(SnapshotInfo::record)
+            .filter(one -> one.time().isAfter(limit) || misdated.contains(one.uuid()))
+            .map(SnapshotRecord::uuid)
+            .collect(Collectors.toUnmodifiableSet());
+  }
+
   /**
    * Starts the snapshots that are due. All volumes are due at the same time, but a pool takes one
    * snapshot at a time, so they wait here instead of competing for the lock of the records.
    */
   void requestSteps(BackgroundSteps steps, List<SnapshotInfo> all) {
+    findMisdated(all);
     Set<UUID> busyPools = new HashSet<>();
     List<VolumeRecord> due = new ArrayList<>();
     for (VolumeRecord volume : context.records().cached().all()) {
@@ -113,15 +142,18 @@ public final class SnapshotScheduler {
         .map(ScheduleRecord::policy)
         .filter(policy -> !policy.isOff() && volume.state() == VolumeRecord.State.READY)
         .filter(_ -> context.isMaintainer(array) && isComplete(array))
-        .map(policy -> ScheduleRules.of(volume, policy, all, context.env().wallClock().instant()));
+        .map(policy -> rulesNow(volume, policy, all));
   }
 
-  /** An interrupted rollback needs its snapshots, and leaves no data that is worth a new one. */
+  /**
+   * An interrupted rollback needs its snapshots, and leaves no data that is worth a new one. A
+   * demoted volume does not change.
+   */
   private boolean isComplete(UUID array) {
     return context
         .host()
         .running(array)
-        .filter(running -> !running.array().incomplete().isSet())
+        .filter(running -> !running.array().incomplete().refusesClients())
         .isPresent();
   }
 

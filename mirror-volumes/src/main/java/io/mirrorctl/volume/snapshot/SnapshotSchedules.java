@@ -2,6 +2,8 @@ package io.mirrorctl.volume.snapshot;
 
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.pool.SnapshotId;
+import io.mirrorctl.volume.state.ReplicaIds;
+import io.mirrorctl.volume.state.Replication;
 import io.mirrorctl.volume.state.RunningVolume;
 import io.mirrorctl.volume.state.ScheduleRecord;
 import io.mirrorctl.volume.state.SnapshotInfo;
@@ -31,14 +33,20 @@ import java.util.stream.Stream;
  */
 public final class SnapshotSchedules {
 
-  /** How long a snapshot may be due before its schedule counts as missed. */
-  static final Duration MAX_DELAY = Duration.ofHours(2);
+  /**
+   * How long a snapshot may be due, including the time that it waits for those of other volumes.
+   */
+  static final Duration MAX_DELAY = Duration.ofHours(1);
+
+  /** How long a snapshot may be due while no schedule makes progress. */
+  private static final Duration MAX_IDLE_DELAY = Duration.ofMinutes(1);
 
   /**
    * What this node knows about the schedule of a volume.
    *
    * @param policy the policy, or empty if the volume has scheduled snapshots but no readable record
    * @param due when the next snapshot is or was due, if any is
+   * @param missed whether that snapshot has failed or is overdue
    * @param failure why that snapshot has not been taken, if this node has tried to take it
    */
   public record Status(
@@ -83,8 +91,8 @@ public final class SnapshotSchedules {
           Instant now = context.env().wallClock().instant();
           List<SnapshotRecord> expired = List.of();
           if (!policy.isOff()) {
-            ScheduleRules rules = ScheduleRules.of(volume, policy, all, now);
-            checkLimit(volume, policy, current, stored);
+            ScheduleRules rules = scheduler.rulesNow(volume, policy, all);
+            checkLimit(volume, policy, current, stored, context.records().readReplication());
             // A schedule that is stuck must remain adjustable.
             if (before.filter(old -> !old.policy().isOff()).isEmpty()) {
               checkFirstSnapshot(volume, rules.nextName());
@@ -107,14 +115,16 @@ public final class SnapshotSchedules {
       VolumeRecord volume,
       SnapshotPolicy policy,
       VolumeRecords.View current,
-      Map<UUID, ScheduleRecord> stored)
+      Map<UUID, ScheduleRecord> stored,
+      Replication replication)
       throws ArrayException {
     int others =
-        current.all().stream()
-            .filter(one -> one.exists() && !one.uuid().equals(volume.uuid()))
-            .flatMap(one -> Stream.ofNullable(stored.get(one.uuid())))
-            .mapToInt(one -> one.policy().maxSnapshots())
-            .sum();
+        replication.maxSnapshots()
+            + current.all().stream()
+                .filter(one -> one.exists() && !one.uuid().equals(volume.uuid()))
+                .flatMap(one -> Stream.ofNullable(stored.get(one.uuid())))
+                .mapToInt(one -> one.policy().maxSnapshots())
+                .sum();
     if (others + policy.maxSnapshots() > VolumeLimits.MAX_SCHEDULED) {
       throw ArrayException.failed(
           "the policy %s needs up to %d snapshots, and those of the other volumes need %d, but only %d of the %d snapshots can be scheduled ones; choose smaller numbers"
@@ -166,7 +176,9 @@ public final class SnapshotSchedules {
       ScheduleRecord record = context.records().schedules().get(volume.uuid());
       if (record != null) {
         found.add(status(volume, record, all));
-      } else if (all.stream().anyMatch(one -> ScheduleRules.isOwn(one, volume.uuid()))) {
+      } else if (all.stream()
+          .anyMatch(one ->
+              ScheduleRules.isOwn(one, volume.uuid()) && !ReplicaIds.isReceived(one.record()))) {
         found.add(
             new Status(volume.name(), Optional.empty(), Optional.empty(), false, Optional.empty()));
       }
@@ -176,19 +188,36 @@ public final class SnapshotSchedules {
 
   private Status status(VolumeRecord volume, ScheduleRecord record, List<SnapshotInfo> all) {
     SnapshotPolicy policy = record.policy();
-    if (policy.isOff()) {
+    if (policy.isOff() || context.isDemoted(volume.uuid())) {
       return new Status(
           volume.name(), Optional.of(policy), Optional.empty(), false, Optional.empty());
     }
-    Instant now = context.env().wallClock().instant();
-    Instant due =
-        ScheduleRules.of(volume, policy, all, now)
-            .dueTime(Instant.ofEpochMilli(record.sinceMillis()));
+    ScheduleRules rules = scheduler.rulesNow(volume, policy, all);
+    Instant due = rules.dueTime(Instant.ofEpochMilli(record.sinceMillis()));
+    Optional<String> failure = scheduler.failure(volume.uuid());
     return new Status(
         volume.name(),
         Optional.of(policy),
         Optional.of(due),
-        !now.isBefore(due.plus(MAX_DELAY)),
-        scheduler.failure(volume.uuid()));
+        failure.isPresent() || isOverdue(due, all, rules.now()),
+        failure);
+  }
+
+  /** Detects the obstacles that this node cannot observe, such as a failure on another node. */
+  private static boolean isOverdue(Instant due, List<SnapshotInfo> all, Instant now) {
+    if (now.isBefore(due.plus(MAX_IDLE_DELAY))) {
+      return false;
+    }
+    return !now.isBefore(due.plus(MAX_DELAY))
+        || all.stream().noneMatch(one -> showsProgress(one.record(), now));
+  }
+
+  private static boolean showsProgress(SnapshotRecord snapshot, Instant now) {
+    return SnapshotId.isScheduled(snapshot.uuid())
+        && switch (snapshot.state()) {
+          case CREATING -> true;
+          case READY -> Duration.between(snapshot.time(), now).abs().compareTo(MAX_IDLE_DELAY) < 0;
+          case DELETED -> false;
+        };
   }
 }

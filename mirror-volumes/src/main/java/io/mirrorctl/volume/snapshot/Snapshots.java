@@ -3,7 +3,9 @@ package io.mirrorctl.volume.snapshot;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.pool.PoolException;
 import io.mirrorctl.core.pool.SnapshotId;
+import io.mirrorctl.volume.state.CopyWork;
 import io.mirrorctl.volume.state.PoolListings;
+import io.mirrorctl.volume.state.ReplicaIds;
 import io.mirrorctl.volume.state.SnapshotInfo;
 import io.mirrorctl.volume.state.SnapshotInfo.Copy;
 import io.mirrorctl.volume.state.SnapshotInfo.CopyState;
@@ -11,6 +13,7 @@ import io.mirrorctl.volume.state.SnapshotRecord;
 import io.mirrorctl.volume.state.SnapshotRecord.State;
 import io.mirrorctl.volume.state.SnapshotRecords;
 import io.mirrorctl.volume.state.VolumeContext;
+import io.mirrorctl.volume.state.VolumeRecord;
 import io.mirrorctl.volume.state.VolumeRecords;
 import io.mirrorctl.volume.state.Waits;
 import io.mirrorctl.volume.state.WorkState;
@@ -21,6 +24,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
+import java.util.function.Supplier;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
@@ -37,16 +41,22 @@ public final class Snapshots {
 
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
 
+  /** A build closes its snapshots after each turn. */
+  private static final Duration BUILD_WAIT = SnapshotBuilder.TURN.multipliedBy(3);
+
   private final VolumeContext context;
   private final SnapshotRecords records;
   private final SnapshotCatalog catalog;
   private final SnapshotCleaner cleaner;
+  private final SnapshotCopier copier;
 
-  public Snapshots(VolumeContext context, SnapshotRecords records) {
+  public Snapshots(
+      VolumeContext context, SnapshotRecords records, Supplier<Optional<Duration>> replaceAfter) {
     this.context = context;
     this.records = records;
     this.catalog = new SnapshotCatalog(context, records);
     this.cleaner = new SnapshotCleaner(context.pools(), records, catalog);
+    this.copier = new SnapshotCopier(context, records, catalog, replaceAfter);
   }
 
   public SnapshotDamage damage() {
@@ -54,7 +64,12 @@ public final class Snapshots {
   }
 
   public SnapshotReconciler reconciler(SnapshotScheduler scheduler) {
-    return new SnapshotReconciler(context, records, catalog, cleaner, scheduler);
+    return new SnapshotReconciler(context, records, catalog, cleaner, scheduler, copier);
+  }
+
+  /** Returns the unfinished work on the copies of the listed snapshots, without any I/O. */
+  public List<CopyWork> copyWork(List<SnapshotInfo> listed) {
+    return copier.report(listed);
   }
 
   /**
@@ -82,8 +97,31 @@ public final class Snapshots {
 
   /** Works like {@link #create} for the schedule of an array, and marks the snapshot as its own. */
   SnapshotInfo createScheduled(UUID array, String volume, String name) throws IOException {
-    return new SnapshotCreator(context, records, catalog, cleaner, Optional.of(array))
+    return automatic(array, () -> SnapshotId.newScheduledUuid(context.env().random()))
         .create(volume, name, false);
+  }
+
+  /**
+   * Takes a transfer snapshot.
+   *
+   * @param demoted the ownership under which the caller has found the volume to be demoted
+   */
+  public SnapshotInfo createTransfer(
+      VolumeRecord volume, long token, Optional<VolumeRecords.Ownership> demoted)
+      throws IOException {
+    return automatic(
+            volume.uuid(),
+            () -> ReplicaIds.newTransferUuid(token, demoted.isPresent(), context.env().random()))
+        .create(volume.name(), ReplicaIds.transferName(token), demoted, false);
+  }
+
+  private SnapshotCreator automatic(UUID array, Supplier<UUID> uuids) {
+    return new SnapshotCreator(
+        context,
+        records,
+        catalog,
+        cleaner,
+        Optional.of(new SnapshotCreator.Automatic(array, uuids)));
   }
 
   /** Takes a snapshot of a volume that the calling thread owns. */
@@ -150,8 +188,15 @@ public final class Snapshots {
     SnapshotInfo snapshot =
         SnapshotCatalog.only(SnapshotCatalog.named(refresh(), volume, name), volume, name);
     SnapshotId id = snapshot.record().id();
+    boolean isBeingCopied =
+        copyWork(list()).stream().anyMatch(work -> work.volume().equals(volume));
+    long deadline = context.env().millis() + (isBeingCopied ? BUILD_WAIT.toMillis() : 0);
     for (Copy copy : snapshot.presentCopies()) {
-      if (context.pools().call(copy.pool(), pool -> pool.images().isInUse(id))) {
+      while (context.pools().call(copy.pool(), pool -> pool.images().isInUse(id))) {
+        if (context.env().millis() < deadline) {
+          Waits.sleep(POLL_INTERVAL, context.env());
+          continue;
+        }
         throw ArrayException.refused(
             "%s cannot be deleted while an attachment, an export, an unfinished clone or another program reads its copy in %s; try again when that has ended. On each host, mirrorctl attach --list shows the attachments"
                 .formatted(id.label(), copy.label()));

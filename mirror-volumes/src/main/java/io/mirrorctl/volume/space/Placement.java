@@ -155,6 +155,20 @@ public record Placement(PoolListings pools, VolumeRecords.View records, boolean 
             : "no other pool can take a copy: " + String.join(", and ", obstacles));
   }
 
+  /**
+   * Chooses a pool for a further copy of a snapshot that has no volume.
+   *
+   * @param preferred the pools to try first
+   */
+  public Optional<PoolState> forSnapshot(List<UUID> holders, Set<UUID> preferred) {
+    List<PoolState> staying = holders.stream().flatMap(pool -> pools.find(pool).stream()).toList();
+    return byFreeSpace().stream()
+        .filter(pool -> !holders.contains(pool.pool().uuid()) && conflict(pool, staying).isEmpty())
+        .filter(pool -> obstacle(pool, new Need(0, 0, _ -> Optional.empty())).isEmpty())
+        .filter(pool -> pool.status().filter(PoolStatus::reflinks).isPresent())
+        .min(Comparator.comparing(pool -> !preferred.contains(pool.pool().uuid())));
+  }
+
   private static Stream<Trash> discardedFiles(VolumeRecord volume, PoolState pool) {
     return volume.trash().stream().filter(entry -> entry.file().pool().equals(pool.pool().uuid()));
   }

@@ -338,10 +338,14 @@ public final class PoolInventory {
   private <T> T callOnce(UUID uuid, Call<T> call) throws IOException {
     KnownPool known = usable(uuid);
     Map<Integer, Long> departed = host.departedNodes();
+    long deadline = env.millis() + CALL_TIMEOUT.toMillis();
     return limited(
         known.label(),
         () -> {
           known.pool().fence(departed);
+          if (env.millis() >= deadline) {
+            throw noResponse(known.label()); // The caller has given up, and may be cleaning up.
+          }
           return call.run(known.pool());
         });
   }
@@ -361,11 +365,15 @@ public final class PoolInventory {
   public <T> T limited(String pools, Await.Task<T> task) throws IOException {
     CompletableFuture<T> result = Await.start(env::ioWhenPossible, task);
     if (!Waits.completes(result, CALL_TIMEOUT, env)) {
-      throw new PoolException(
-          PoolException.Reason.UNAVAILABLE,
-          "%s did not respond within %d s".formatted(pools, CALL_TIMEOUT.toSeconds()));
+      throw noResponse(pools);
     }
     return Await.join(result);
+  }
+
+  private static PoolException noResponse(String pools) {
+    return new PoolException(
+        PoolException.Reason.UNAVAILABLE,
+        "%s did not respond within %d s".formatted(pools, CALL_TIMEOUT.toSeconds()));
   }
 
   /** Reads the superblock of a file. */

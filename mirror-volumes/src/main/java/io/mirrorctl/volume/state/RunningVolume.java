@@ -4,12 +4,16 @@ import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.Pool;
+import io.mirrorctl.core.resync.SyncThread;
 import java.io.IOException;
 import java.util.List;
 
 /** The array of a volume that is running on this node. Only the changes block. */
 public interface RunningVolume {
   MirrorArray array();
+
+  /** Returns the thread that resyncs and rebuilds the array, which has its speed limits. */
+  SyncThread sync();
 
   /**
    * Returns the device through which a rollback reads and writes. It ignores the incomplete flag,

@@ -36,6 +36,11 @@ public record VolumeContext(VolumeRecords records, PoolInventory pools, VolumeHo
             .isPresent();
   }
 
+  /** Returns whether a volume is running on this node, and is demoted. */
+  public boolean isDemoted(UUID array) {
+    return host.running(array).filter(one -> one.array().incomplete().isDemoted()).isPresent();
+  }
+
   /** Returns a new name for a file of a volume. */
   public VolumeFile newFile(String volume, UUID array, UUID pool) {
     return VolumeFile.of(pool, MemberFileName.random(volume, array, env.random()));

@@ -55,6 +55,9 @@ public interface VolumeHost {
    */
   void checkNewVolume(String name) throws IOException;
 
+  /** Returns the nodes that run release 0.6, which would report an unfinished copy as lost. */
+  List<String> earlierNodes() throws IOException;
+
   /** Returns the array with this UUID, if it is running on this node. */
   Optional<RunningVolume> running(UUID array);
 
@@ -75,4 +78,7 @@ public interface VolumeHost {
    * may already belong to another array. This method is idempotent.
    */
   void purge(VolumeRecord deleted) throws IOException;
+
+  /** Connects to a node that runs the volume of a grant, at another site. */
+  ReplicaLink connect(String grant) throws IOException;
 }

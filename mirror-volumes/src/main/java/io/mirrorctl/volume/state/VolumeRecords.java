@@ -19,6 +19,7 @@ import java.util.TreeMap;
 import java.util.TreeSet;
 import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Predicate;
@@ -117,6 +118,7 @@ public final class VolumeRecords {
 
   private volatile View cached = new View(Map.of());
   private volatile Map<UUID, ScheduleRecord> schedules = Map.of();
+  private volatile Replication replication = Replication.NONE;
   private volatile Set<UUID> drainedPools = Set.of();
   private volatile Fills fills = Fills.NONE;
   private volatile long loadedChanges = -1;
@@ -156,6 +158,7 @@ public final class VolumeRecords {
       long incarnation = host.incarnation();
       if (count != loadedChanges || incarnation != loadedIncarnation) {
         schedules = store.readSchedules();
+        replication = store.readReplication();
         cached = new View(store.readAll());
         loadedChanges = count;
         loadedIncarnation = incarnation;
@@ -294,6 +297,48 @@ public final class VolumeRecords {
       store.setSchedule(array, schedule);
     } finally {
       invalidate();
+    }
+  }
+
+  /** Returns the records of the replications as {@link #current} has last read them. */
+  public Replication replication() {
+    return replication;
+  }
+
+  public Replication readReplication() throws IOException {
+    return store.readReplication();
+  }
+
+  /** Changes the record of a replica. The function must be idempotent. */
+  public void updateReplica(String name, UnaryOperator<Optional<ReplicaRecord>> change)
+      throws IOException {
+    update(change, noted -> store.updateReplica(name, noted));
+  }
+
+  /** Changes the record of a source. The function must be idempotent. */
+  public void updateSource(UUID array, UnaryOperator<Optional<SourceRecord>> change)
+      throws IOException {
+    update(change, noted -> store.updateSource(array, noted));
+  }
+
+  @FunctionalInterface
+  private interface Update<T> {
+    void run(UnaryOperator<T> change) throws IOException;
+  }
+
+  /** Most updates change nothing, and should not cause the records and the pools to be read. */
+  private <T> void update(UnaryOperator<T> change, Update<T> update) throws IOException {
+    var hasChanged = new AtomicBoolean();
+    try {
+      update.run(stored -> {
+        T next = change.apply(stored);
+        hasChanged.compareAndSet(false, !next.equals(stored));
+        return next;
+      });
+    } finally {
+      if (hasChanged.get()) {
+        invalidate();
+      }
     }
   }
 

@@ -77,4 +77,12 @@ public interface VolumeStore {
 
   /** Adds a pool to the {@linkplain #readDrainedPools drained pools}, or removes it from them. */
   void setDrained(UUID pool, boolean drained) throws IOException;
+
+  Replication readReplication() throws IOException;
+
+  /** Changes a replica's record by compare-and-set. An unreadable record counts as absent. */
+  void updateReplica(String name, UnaryOperator<Optional<ReplicaRecord>> change) throws IOException;
+
+  /** Works like {@link #updateReplica}, for the record of a source. */
+  void updateSource(UUID array, UnaryOperator<Optional<SourceRecord>> change) throws IOException;
 }

@@ -15,6 +15,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.OptionalLong;
+import java.util.Set;
 import java.util.SplittableRandom;
 import java.util.UUID;
 import org.junit.jupiter.api.Test;
@@ -62,7 +63,7 @@ class ScheduleRulesTest {
     for (Instant now = Instant.parse(from);
         now.isBefore(Instant.parse(to));
         now = now.plus(Duration.ofHours(1))) {
-      var rules = new ScheduleRules(ARRAY, SnapshotPolicy.parse(policy), all, now);
+      var rules = new ScheduleRules(ARRAY, SnapshotPolicy.parse(policy), all, Set.of(), now);
       if (rules.isDue()) {
         all.add(snapshot(rules.nextName(), now, "i", random));
         assertThat(all).hasSizeLessThanOrEqualTo(rules.policy().maxSnapshots());
@@ -147,7 +148,7 @@ class ScheduleRulesTest {
       all.add(snapshot(Integer.toString(all.size()), now, copies, random));
     }
 
-    assertThat(new ScheduleRules(ARRAY, SnapshotPolicy.parse(policy), all, now).expired())
+    assertThat(new ScheduleRules(ARRAY, SnapshotPolicy.parse(policy), all, Set.of(), now).expired())
         .extracting(SnapshotRecord::name)
         .containsExactlyElementsOf(Splitter.on(' ').omitEmptyStrings().split(expired));
   }
@@ -158,7 +159,8 @@ class ScheduleRulesTest {
     String name = "auto-19700101T0000Z";
     SnapshotInfo first = snapshot(name, Instant.EPOCH, copies, new SplittableRandom(1));
     var rules =
-        new ScheduleRules(ARRAY, SnapshotPolicy.parse("daily=1"), List.of(first), Instant.EPOCH);
+        new ScheduleRules(
+            ARRAY, SnapshotPolicy.parse("daily=1"), List.of(first), Set.of(), Instant.EPOCH);
 
     assertThat(rules.isDue()).isEqualTo(repeated);
     assertThat(rules.nextName()).isEqualTo(repeated ? name + "-2" : name);

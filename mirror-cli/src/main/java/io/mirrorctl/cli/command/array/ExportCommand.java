@@ -23,7 +23,6 @@ import io.mirrorctl.node.image.ExportStream;
 import io.mirrorctl.node.image.ExportTarget;
 import java.io.IOException;
 import java.io.InterruptedIOException;
-import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Optional;
@@ -141,19 +140,18 @@ public final class ExportCommand extends NodeSubcommand {
     Optional<SnapshotName> base =
         parseArgument(() -> since.map(text -> BackupExport.parseBase(name, text)));
     VolumeCopy.Backup backup;
+    Optional<String> missing;
     try (var progress = new CopyProgress(console, "export");
         var export =
             new BackupExport(
                 new Download(node(), progress), name, base, Path.of(file), Env.system());
         var _ = new ShutdownHook("remove-partial-export", export::close)) {
+      missing = export.missingFile();
       backup = export.run();
     }
     CopyProgress.noteFaults(console, backup.snapshot().faults());
-    backup
-        .backingFile()
-        .filter(backing -> !Files.exists(Path.of(file, backing)))
-        .ifPresent(
-            backing -> console.note("a restore also needs %s, which is not in %s", backing, file));
+    missing.ifPresent(
+        other -> console.note("a restore also needs %s, which is not in %s", other, file));
     console.print(
         report(name, backup.snapshot(), backup.path())
             .line(

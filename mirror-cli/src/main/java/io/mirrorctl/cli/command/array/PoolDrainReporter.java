@@ -7,16 +7,21 @@ import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.PoolOverview;
+import io.mirrorctl.node.daemon.Problem;
+import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.Severity;
+import io.mirrorctl.node.daemon.SnapshotCopying;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 
 /**
  * Reports what remains in a pool after {@code replace --pool}, and optionally waits for the members
- * to leave it.
+ * and the snapshots to leave it.
  *
  * @param typed the name of the pool, as the operator gave it
  */
@@ -32,24 +37,38 @@ record PoolDrainReporter(NodeClient node, String typed, Console console) {
    */
   private static final Duration KEPT_TIMEOUT = Duration.ofSeconds(5);
 
-  /** What a pool contains. */
+  /**
+   * What a pool contains.
+   *
+   * @param obstacle why its snapshots cannot leave it
+   */
   private record Contents(
       PoolOverview.Pool pool,
       List<PoolOverview.Volume> volumes,
       List<PoolOverview.UnusedFile> files,
-      List<SnapshotDetail> snapshots) {
+      List<SnapshotDetail> snapshots,
+      Optional<String> obstacle) {
     List<String> volumeNames() {
       return volumes.stream().map(PoolOverview.Volume::name).toList();
     }
 
     boolean isCopying() {
-      return volumes.stream().anyMatch(volume -> volume.obstacle().isEmpty());
+      return volumes.isEmpty()
+          ? hasSnapshots() && obstacle.isEmpty()
+          : volumes.stream().anyMatch(volume -> volume.obstacle().isEmpty());
+    }
+
+    /** The snapshots in an unavailable pool are removed when it returns. */
+    boolean hasSnapshots() {
+      return pool.fault().isEmpty() && !snapshots.isEmpty();
     }
 
     /** Returns how long to wait for a change while nothing is being copied. */
     Duration timeout() {
       boolean isAvailable = pool.fault().isEmpty();
-      if (!volumes.isEmpty() || (isAvailable && has(PoolOverview.UnusedFile.TRASH))) {
+      if (!volumes.isEmpty()
+          || hasSnapshots()
+          || (isAvailable && has(PoolOverview.UnusedFile.TRASH))) {
         return STALL_TIMEOUT;
       }
       return isAvailable && has(PoolOverview.UnusedFile.KEPT) ? KEPT_TIMEOUT : Duration.ZERO;
@@ -84,6 +103,12 @@ record PoolDrainReporter(NodeClient node, String typed, Console console) {
                   PoolOverview.abbreviate(contents.volumeNames()),
                   first.obstacle().map(PoolOverview.Obstacle::reason).orElse("it was cancelled")));
     }
+    if (wait && contents.hasSnapshots()) {
+      throw new CommandException(
+          ExitCode.FAILED,
+          "%s still holds snapshots: %s. They move when that is resolved"
+              .formatted(pool, contents.obstacle().orElse("mirrorctl status shows why")));
+    }
     return ExitCode.DONE;
   }
 
@@ -102,7 +127,7 @@ record PoolDrainReporter(NodeClient node, String typed, Console console) {
         .data("name", snapshot.name())
         .data("lastCopy", isLast)
         .line(
-            "%s copy of the snapshot %s remains, because snapshots are not moved"
+            "%s copy of the snapshot %s remains until the snapshot has its copies in other pools"
                 .formatted(isLast ? "the last available" : "a", snapshot.name()))
         .build();
   }
@@ -131,10 +156,51 @@ record PoolDrainReporter(NodeClient node, String typed, Console console) {
     PoolOverview.Pool pool =
         found.orElseThrow(() ->
             new CommandException(ExitCode.FAILED, "the pool %s no longer exists".formatted(typed)));
+    List<SnapshotDetail> snapshots = pool.draining() ? overview.snapshotsIn(pool) : List.of();
     return new Contents(
         pool,
         overview.volumes().stream().filter(one -> one.pools().contains(pool.name())).toList(),
         overview.files().stream().filter(file -> file.pool().equals(pool.name())).toList(),
-        pool.draining() ? overview.snapshotsIn(pool) : List.of());
+        snapshots,
+        snapshots.isEmpty() ? Optional.empty() : obstacle(pool, snapshots, overview));
+  }
+
+  /** Returns why the snapshots stay in a pool, unless those of some volume are moving. */
+  private Optional<String> obstacle(
+      PoolOverview.Pool pool, List<SnapshotDetail> snapshots, PoolOverview overview)
+      throws IOException, InterruptedException {
+    // Only the node that copies them knows its failures.
+    List<Problem> failures =
+        node.call(new NodeRequest.Problems()).problems().stream()
+            .filter(ProblemCode.SNAPSHOT_DEGRADED::matches)
+            .filter(problem -> problem.severity() != Severity.INFO)
+            .toList();
+    boolean isAway =
+        overview.pools().stream()
+            .anyMatch(other ->
+                other.lasting() && snapshots.stream().anyMatch(one -> one.hasCopyIn(other.name())));
+    List<String> reasons = new ArrayList<>();
+    for (String volume : snapshots.stream().map(SnapshotDetail::volume).distinct().toList()) {
+      Optional<SnapshotCopying> work =
+          overview.copying().stream()
+              .filter(one -> one.volume().equals(volume) && one.leaving().contains(pool.name()))
+              .findFirst();
+      Optional<String> reason =
+          work.isEmpty()
+              ? Optional.of(
+                  "those of %s need all their copies in other pools first".formatted(volume))
+              : work.filter(one -> one.blocked() || isAway)
+                  .map(SnapshotCopying::state)
+                  .or(() ->
+                      failures.stream()
+                          .filter(problem -> problem.subject().equals(volume))
+                          .flatMap(problem -> problem.details().stream())
+                          .findFirst());
+      if (reason.isEmpty()) {
+        return Optional.empty();
+      }
+      reasons.add(reason.get());
+    }
+    return reasons.stream().findFirst();
   }
 }

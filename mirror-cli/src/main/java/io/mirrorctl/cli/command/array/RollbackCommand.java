@@ -39,7 +39,7 @@ import picocli.CommandLine.Parameters;
     customSynopsis = {
       "mirrorctl rollback VOLUME@NAME [--force | --dry-run] [--no-undo]",
       "                                      [--initiators-stopped]",
-      "       mirrorctl rollback VOLUME --reattach",
+      "       mirrorctl rollback VOLUME --reattach [--skip-failed]",
       "       mirrorctl rollback VOLUME --accept-incomplete [--force | --dry-run]"
     },
     footer = {"", "Example: mirrorctl rollback db@monday --force"})
@@ -72,9 +72,16 @@ public final class RollbackCommand extends NodeSubcommand {
   @Option(
       names = "--reattach",
       description =
-          "Only restore the attachment, services and takeovers that an interrupted rollback on this"
+          "Only restore the attachment, services and takeovers that an earlier rollback on this"
               + " host has left stopped.")
   private boolean reattach;
+
+  @Option(
+      names = "--skip-failed",
+      description =
+          "With --reattach, give up the mounts and services that still fail, for example because"
+              + " the snapshot lacks their directory.")
+  private boolean skipFailed;
 
   @Option(
       names = "--accept-incomplete",
@@ -89,6 +96,9 @@ public final class RollbackCommand extends NodeSubcommand {
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     if (Stream.of(noUndo, reattach, acceptIncomplete).filter(given -> given).count() > 1) {
       throw usage("specify only one of --no-undo, --reattach and --accept-incomplete");
+    }
+    if (skipFailed && !reattach) {
+      throw usage("--skip-failed requires --reattach");
     }
     if (!reattach && !acceptIncomplete) {
       return rollBack(console, parseArgument(() -> SnapshotName.parse(target)));
@@ -176,12 +186,12 @@ public final class RollbackCommand extends NodeSubcommand {
   private static void restore(AttachmentSuspension suspension, DeferredInterrupt interrupt)
       throws IOException, InterruptedException {
     try {
-      suspension.restore();
+      suspension.restore(false);
     } catch (IOException e) {
       if (!interrupt.isRequested()) {
         throw e;
       }
-      suspension.restore(); // Ctrl-C also ends the program that this command is running.
+      suspension.restore(false); // Ctrl-C also ends the program that this command is running.
     }
   }
 
@@ -226,15 +236,17 @@ public final class RollbackCommand extends NodeSubcommand {
     }
     checkComplete(console, volume);
     boolean restored = restoreLeftover(console, volume);
+    String outcome =
+        skipFailed
+            ? ": restored what could be restored"
+            : ": restored what the rollback had stopped";
     console.print(
         CommandOutputReport.builder()
             .data("name", volume)
             .data("reattached", restored)
             .line(
                 volume
-                    + (restored
-                        ? ": restored what the rollback had stopped"
-                        : ": no rollback has left anything stopped on this host"))
+                    + (restored ? outcome : ": no rollback has left anything stopped on this host"))
             .build());
     return ExitCode.DONE;
   }
@@ -262,7 +274,7 @@ public final class RollbackCommand extends NodeSubcommand {
       throws IOException, InterruptedException {
     try (var suspension = suspension(console, volume)) {
       boolean found = suspension.load();
-      suspension.restore();
+      suspension.restore(skipFailed);
       return found;
     }
   }

@@ -60,7 +60,7 @@ final class SnapshotCheckFormatter {
               .formatted(String.join(", ", skippedPools)));
     }
     if (damaged > 0) {
-      lines.add("copies of snapshots are not repaired; mirrorctl status shows what to do");
+      lines.add("damaged copies are repaired from the others; mirrorctl status shows the progress");
     }
     return lines;
   }

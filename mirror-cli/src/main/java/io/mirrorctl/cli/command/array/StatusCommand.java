@@ -114,7 +114,8 @@ public final class StatusCommand extends NodeSubcommand {
                     node().call(new NodeRequest.DiskIo())))
             .addAll(PoolStatusFormatter.tables(pools, console))
             .addAll(SnapshotFormatter.summary(pools.snapshots(), console))
-            .addAll(SnapshotFormatter.schedules(pools.schedules()));
+            .addAll(SnapshotFormatter.schedules(pools.schedules()))
+            .addAll(ReplicaFormatter.table(pools.replicas()));
     report.addAll(insecure(sendIfSupported(new NodeRequest.InsecureProtocols())));
     report.addAll(HealthReportFormatter.of(health, pools, console));
     OlderServicesReport older =

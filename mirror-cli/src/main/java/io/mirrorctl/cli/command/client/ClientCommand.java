@@ -1,26 +1,19 @@
 package io.mirrorctl.cli.command.client;
 
-import com.google.common.net.InetAddresses;
 import io.mirrorctl.cli.command.base.NodeRequestCommandGroup;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.setup.CertificateAuthority;
-import io.mirrorctl.core.env.HostName;
-import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.OutsideClient;
+import io.mirrorctl.node.daemon.inventory.ClientCertificates;
 import java.io.IOException;
-import java.net.InetAddress;
-import java.net.NetworkInterface;
 import java.nio.file.Files;
 import java.nio.file.LinkOption;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Optional;
-import java.util.regex.Pattern;
-import java.util.stream.Stream;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Option;
 import picocli.CommandLine.Parameters;
@@ -106,12 +99,6 @@ public final class ClientCommand extends NodeRequestCommandGroup {
       description =
           "Create the files of a new client. On a single host, the first client also opens the NBD port.")
   static final class Add extends Issue {
-    private static final String DEFAULT_ADDRESS = "0.0.0.0:10809";
-
-    /** The names that keytool accepts in a certificate. */
-    private static final Pattern DNS_NAME =
-        Pattern.compile("[A-Za-z0-9][A-Za-z0-9-]*(\\.[A-Za-z0-9][A-Za-z0-9-]*)*");
-
     @Option(
         names = "--volume",
         required = true,
@@ -127,7 +114,7 @@ public final class ClientCommand extends NodeRequestCommandGroup {
         paramLabel = "HOST:PORT",
         description =
             "For the first client of a single host: the address of the NBD port (default: "
-                + DEFAULT_ADDRESS
+                + ClientCertificates.DEFAULT_ADDRESS
                 + ").")
     private Optional<String> listen;
 
@@ -147,30 +134,12 @@ public final class ClientCommand extends NodeRequestCommandGroup {
               () -> new NodeRequest.AddClient(name, volumes, readOnly, credentials, port)));
     }
 
-    /** Creates a certificate for all names and addresses by which clients might reach this host. */
     private OutsideClient.Port newPort() throws IOException {
-      String address = listen.orElse(DEFAULT_ADDRESS);
-      if (!(parseArgument(() -> Endpoint.parse(address))
-              instanceof Endpoint.Tcp(String host, int number))
-          || number == 0) {
-        throw usage("--listen needs an address of the form HOST:PORT");
+      try {
+        return ClientCertificates.newPort(listen.orElse(ClientCertificates.DEFAULT_ADDRESS));
+      } catch (IllegalArgumentException e) {
+        throw usage("%s", e.getMessage());
       }
-      List<String> names =
-          Stream.of(HostName.local(), "localhost", host)
-              .filter(one -> DNS_NAME.matcher(one).matches() && !InetAddresses.isInetAddress(one))
-              .distinct()
-              .toList();
-      List<String> addresses =
-          NetworkInterface.networkInterfaces()
-              .flatMap(NetworkInterface::inetAddresses)
-              .filter(one -> !one.isLinkLocalAddress())
-              .map(InetAddress::getHostAddress)
-              .map(one -> one.replaceFirst("%.*", ""))
-              .distinct()
-              .toList();
-      CertificateAuthority authority = CertificateAuthority.create();
-      return new OutsideClient.Port(
-          address, authority.certificate(), authority.issue("mirrorctl-node", names, addresses));
     }
   }
 

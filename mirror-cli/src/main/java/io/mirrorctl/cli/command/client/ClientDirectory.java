@@ -2,14 +2,13 @@ package io.mirrorctl.cli.command.client;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import io.mirrorctl.cli.setup.CertificateAuthority;
 import io.mirrorctl.core.block.SizeLimitedFileIo;
 import io.mirrorctl.nbd.NbdClientTls;
-import io.mirrorctl.nbd.server.OutsideClients;
-import io.mirrorctl.net.TlsContexts;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.OutsideClient.Credentials;
+import io.mirrorctl.node.daemon.inventory.ClientCertificates;
+import io.mirrorctl.node.host.CertificateAuthority;
 import java.io.IOException;
 import java.nio.file.FileAlreadyExistsException;
 import java.nio.file.Files;
@@ -60,9 +59,7 @@ final class ClientDirectory {
     write(certificate, identity.substring(split));
     // QEMU verifies its own certificate against this file too.
     write(authorities, serverAuthorities + authority.certificate());
-    return new Credentials(
-        OutsideClients.fingerprint(TlsContexts.certificate(certificate)),
-        TlsContexts.certificates(authorities).stream().map(OutsideClients::fingerprint).toList());
+    return ClientCertificates.credentials(identity, serverAuthorities + authority.certificate());
   }
 
   private static void write(Path file, String text) throws IOException {

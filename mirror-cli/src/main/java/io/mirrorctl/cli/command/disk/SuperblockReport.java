@@ -117,6 +117,9 @@ final class SuperblockReport {
       report.field(
           "incomplete", "Incomplete", true, "a rollback has not finished; see mirrorctl status");
     }
+    if (s.has(SuperblockFeature.DEMOTED)) {
+      report.field("demoted", "Demoted", true, "it serves no client; see mirrorctl status");
+    }
     if (s.has(SuperblockFeature.BITMAP_OFFSET)) {
       report.text("Internal Bitmap", s.bitmapOffset() + " sectors from superblock");
     }

@@ -118,6 +118,9 @@ class CloneAndExportTest {
 
   @Test
   void damageIsBypassedAndReportedUntilNoCopyIsCorrect() throws Exception {
+    for (Host host : List.of(h1, h2)) {
+      host.run(0, "sync", "db", "--pause"); // The first report would otherwise start the repair.
+    }
     overwrite(h1, 3);
     punch(h1, 5);
     overwrite(h1, 1500);

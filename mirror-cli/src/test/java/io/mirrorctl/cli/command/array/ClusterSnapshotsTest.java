@@ -63,13 +63,14 @@ class ClusterSnapshotsTest {
   }
 
   @Test
-  void aSnapshotStaysInADrainedPoolAndSurvivesTheLossOfItsHost() throws Exception {
+  void aSnapshotThatNoOtherPoolCanHoldStaysInADrainedPoolAndSurvivesTheLossOfItsHost()
+      throws Exception {
     h1.run(0, "snapshot", "db@x");
     h1.run(0, "delete", "db", "--force");
     awaitCopies(Copy.PRESENT, Copy.PRESENT);
     h1.run(0, "replace", "--pool", "h2:p");
     eventually(() -> assertThat(h1.overview().pools()).anyMatch(PoolOverview.Pool::draining));
-    JsonNode drained = h1.run(0, "replace", "--pool", "h2:p", "--wait", "--json").json();
+    JsonNode drained = h1.run(1, "replace", "--pool", "h2:p", "--wait", "--json").json();
     assertThat(drained.get("snapshots").findValuesAsString("name")).containsExactly("db@x");
     eventually(() -> assertThat(h1.overview().snapshotsDependingOn(List.of("h1:p"))).isEmpty());
 

@@ -63,6 +63,24 @@ class SingleHostSnapshotsTest {
 
   @Tag("slow")
   @Test
+  void severalSnapshotsAreDeletedOnlyIfNoneIsRefused() {
+    for (String name : List.of("db@a", "db@b", "db@c")) {
+      host.run(0, "snapshot", name);
+    }
+    assertThat(host.run(4, "delete", "db@a", "db@b").err()).contains("delete db@a db@b --force");
+    host.run(0, "delete", "db@a", "db@b", "--dry-run");
+    host.run(1, "delete", "db@a", "db@typo", "--force");
+    host.run(2, "delete", "db@a", "db", "--force");
+
+    assertThat(listed("delete", "db@a", "db@b", "db@a", "--force", "--json"))
+        .containsExactly("db@a", "db@b");
+    eventually(() -> assertThat(listed("snapshot", "--list", "--json")).containsExactly("db@c"));
+    assertThat(host.run(0, "delete", "db@c", "--force", "--json").json().get("name").asString())
+        .isEqualTo("db@c");
+  }
+
+  @Tag("slow")
+  @Test
   void aSnapshotKeepsItsDataAndOutlivesItsNodeAndItsVolume() throws Exception {
     List<NodeEvent> events = new CopyOnWriteArrayList<>();
     var _ = host.node().listen(events::add);
@@ -162,7 +180,7 @@ class SingleHostSnapshotsTest {
   }
 
   @Test
-  void aDegradedVolumeGetsOneCopy() throws Exception {
+  void aDegradedVolumeGetsOneCopyUntilItsMemberReturns() throws Exception {
     assertThat(host.run(0, "snapshot", "db@two").err()).isEmpty();
     host.run(0, "fail", "db", "h:b");
     host.write("db", 8);
@@ -172,11 +190,30 @@ class SingleHostSnapshotsTest {
     SnapshotDetail snapshot = host.snapshot("db", "one");
     assertThat(snapshot.copies()).extracting(SnapshotDetail.Copy::pool).containsExactly("h:a");
     assertImages(snapshot, 8);
-    assertThat(host.problems()).noneMatch(ProblemCode.SNAPSHOT_DEGRADED::matches);
+    eventually(() ->
+        assertThat(host.problems())
+            .filteredOn(ProblemCode.SNAPSHOT_DEGRADED::matches)
+            .singleElement()
+            .matches(
+                problem -> problem.headline().contains("db@one") && problem.command().isEmpty()));
+
+    host.run(0, "re-add", "db", "h:b");
+
+    awaitTwoCopies("one", 8);
+    eventually(() -> assertThat(host.problems()).noneMatch(ProblemCode.SNAPSHOT_DEGRADED::matches));
+  }
+
+  private void awaitTwoCopies(String name, int value) throws IOException {
+    eventually(() ->
+        assertThat(host.snapshot("db", name).copies())
+            .extracting(SnapshotDetail.Copy::state)
+            .containsExactly(SnapshotDetail.Copy.PRESENT, SnapshotDetail.Copy.PRESENT));
+    assertImages(host.snapshot("db", name), value);
   }
 
   @Test
-  void aLostCopyIsReportedUntilThePrintedCommandIsRun() throws Exception {
+  void aLostCopyIsBuiltAgainAndALostSnapshotIsReportedUntilThePrintedCommandIsRun()
+      throws Exception {
     host.run(0, "snapshot", "db@x");
     SnapshotDetail snapshot = host.snapshot("db", "x");
     eventually(() -> assertThat(host.overview().snapshots()).containsExactly(snapshot));
@@ -189,9 +226,12 @@ class SingleHostSnapshotsTest {
         .isEqualTo((double) snapshot.time().getEpochSecond());
 
     Files.delete(Path.of(snapshot.copies().getFirst().path().orElseThrow()));
-    eventually(() -> assertThat(host.problems()).anyMatch(ProblemCode.SNAPSHOT_DEGRADED::matches));
-    assertThat(host.snapshot("db", "x").state()).isEqualTo(SnapshotDetail.READY);
-    Files.delete(Path.of(snapshot.copies().getLast().path().orElseThrow()));
+    eventually(
+        () -> assertThat(Path.of(snapshot.copies().getFirst().path().orElseThrow())).exists());
+    awaitTwoCopies("x", 7);
+    for (SnapshotDetail.Copy copy : snapshot.copies()) {
+      Files.delete(Path.of(copy.path().orElseThrow()));
+    }
     eventually(() -> assertThat(host.snapshot("db", "x").state()).isEqualTo(SnapshotDetail.LOST));
 
     eventually(() ->

@@ -6,7 +6,6 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.cli.command.array.VolumeHosts.Host;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import java.nio.file.Files;
@@ -14,7 +13,6 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.List;
-import java.util.Optional;
 import java.util.concurrent.CopyOnWriteArrayList;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
@@ -94,14 +92,11 @@ class SnapshotScheduleTest {
       JsonNode set = host.run(0, "snapshot", "db", "--keep=daily=2,hourly=1", "--json").json();
       assertThat(set.get("keep").asString()).isEqualTo("hourly=1,daily=2");
       awaitSnapshots(host, "db@auto-20270104T1400Z");
-      Files.delete(
+      Path lost =
           Path.of(
-              host.snapshot("db", "auto-20270104T1400Z").copies().getFirst().path().orElseThrow()));
-      eventually(() ->
-          assertThat(host.problems())
-              .filteredOn(ProblemCode.SNAPSHOT_DEGRADED::matches)
-              .extracting(Problem::command)
-              .containsExactly(Optional.empty()));
+              host.snapshot("db", "auto-20270104T1400Z").copies().getFirst().path().orElseThrow());
+      Files.delete(lost);
+      eventually(() -> assertThat(lost).exists());
 
       host.run(0, "stop", "db");
       passHours(3);

@@ -6,7 +6,6 @@ import static org.awaitility.Awaitility.await;
 
 import com.google.common.io.Closer;
 import io.mirrorctl.cli.command.Cli;
-import io.mirrorctl.cli.setup.CertificateAuthority;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.array.NewFiles;
 import io.mirrorctl.core.block.HostPrerequisites;
@@ -29,6 +28,7 @@ import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
+import io.mirrorctl.node.host.CertificateAuthority;
 import java.io.IOException;
 import java.net.ConnectException;
 import java.net.InetAddress;

@@ -157,6 +157,8 @@ class LocksAndWhyCommandsTest {
     documented.removeAll(Http.documented("mirrorctl_pool_"));
     // These metrics need a snapshot, which SingleHostSnapshotsTest has.
     documented.removeAll(Http.documented("mirrorctl_snapshot_"));
+    // This metric needs a replica, which ReplicaCommandsTest has.
+    documented.remove("mirrorctl_replica_age_seconds");
     assertThat(Http.names(metrics)).isEqualTo(documented);
     assertThat(MetricQueries.missing(metrics)).isEmpty();
   }

@@ -149,6 +149,9 @@ public final class ArrayStatusReportBuilder {
     if (array.mirror().incomplete().isSet()) {
       return OfArray.INCOMPLETE.word();
     }
+    if (array.mirror().incomplete().isDemoted()) {
+      return OfArray.DEMOTED.word();
+    }
     return status.dirtyChunks() > 0 ? OfArray.ACTIVE.word() : OfArray.CLEAN.word();
   }
 

@@ -57,6 +57,7 @@ public final class PeerAddedDiskLocator {
     private final String disk;
     private Optional<String> location = Optional.empty();
     private boolean missing;
+    private boolean reported;
     private long lastRequestMillis;
     private final long sinceMillis;
 
@@ -113,8 +114,9 @@ public final class PeerAddedDiskLocator {
   PeerAddedDiskFinder.Result find(
       PeerAddedDiskFinder.Announcement announcement, OpenDiskSet.Opener opener) throws IOException {
     Optional<String> confirmedLocation;
+    AnnouncedDisk known;
     synchronized (this) {
-      AnnouncedDisk known = trackAnnouncement(announcement);
+      known = trackAnnouncement(announcement);
       if (known.missing) {
         pending.remove(known);
         return new PeerAddedDiskFinder.Missing();
@@ -127,6 +129,7 @@ public final class PeerAddedDiskLocator {
             .or(() -> scanner.find(announcement.device()))
             .or(() -> findAmongHostDevices(announcement));
     if (location.isEmpty()) {
+      reportOnce(known);
       return new PeerAddedDiskFinder.NotFound();
     }
     BlockDevice found = opener.open(location.get());
@@ -136,10 +139,7 @@ public final class PeerAddedDiskLocator {
     return new PeerAddedDiskFinder.Found(found);
   }
 
-  /**
-   * Returns the state of an announcement, and publishes an event if the announcement is new. The
-   * caller must hold this locator's lock.
-   */
+  /** Returns the state of an announcement. The caller must hold this locator's lock. */
   private AnnouncedDisk trackAnnouncement(PeerAddedDiskFinder.Announcement announcement) {
     removeExpired();
     AnnouncedDisk known =
@@ -154,10 +154,15 @@ public final class PeerAddedDiskLocator {
   private AnnouncedDisk register(PeerAddedDiskFinder.Announcement announcement) {
     var added = new AnnouncedDisk(announcement, env.millis());
     pending.add(added);
-    events.publish(
-        NodeEventFactory.diskAnnounced(
-            events.now(), announcement.array(), announcement.disk(), announcement.device()));
     return added;
+  }
+
+  private synchronized void reportOnce(AnnouncedDisk disk) {
+    if (!disk.reported) {
+      disk.reported = true;
+      events.publish(
+          NodeEventFactory.diskAnnounced(events.now(), disk.array, disk.disk, disk.device));
+    }
   }
 
   /**

@@ -23,6 +23,7 @@ import io.mirrorctl.node.daemon.SnapshotChange;
 import io.mirrorctl.node.daemon.SyncState;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.VolumeCopy;
+import io.mirrorctl.node.daemon.VolumeReplication;
 import io.mirrorctl.node.daemon.VolumeRollback;
 import io.mirrorctl.node.daemon.arrays.ArrayScanCommand;
 import io.mirrorctl.node.daemon.arrays.ArrayStatusReportBuilder;
@@ -45,6 +46,7 @@ import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.daemon.nbd.SnapshotExports;
 import io.mirrorctl.node.daemon.volumes.CopyCommands;
 import io.mirrorctl.node.daemon.volumes.NodeVolumes;
+import io.mirrorctl.node.daemon.volumes.ReplicaCommands;
 import io.mirrorctl.node.daemon.volumes.RollbackCommands;
 import io.mirrorctl.node.daemon.volumes.SnapshotCommands;
 import io.mirrorctl.node.daemon.volumes.VolumeCommands;
@@ -87,6 +89,7 @@ public final class NodeRequestDispatcher {
   private final SnapshotCommands snapshots;
   private final CopyCommands copies;
   private final RollbackCommands rollbacks;
+  private final ReplicaCommands replicas;
   private final VolumeRequestFilter volumeRules;
   private final NodeAddressRegistry addressRegistry;
   private final ClientRegistry clients;
@@ -129,6 +132,7 @@ public final class NodeRequestDispatcher {
     this.volumeCommands = volumes.commands();
     this.snapshots = volumes.snapshotCommands();
     this.rollbacks = volumes.rollbackCommands(config.name(), events);
+    this.replicas = volumes.replicaCommands(clients, config.name(), events);
     this.copies = new CopyCommands(volumeCommands, snapshotExports, config.name(), env);
     this.volumeRules = volumes.filter();
     this.addressRegistry = addressRegistry;
@@ -154,7 +158,13 @@ public final class NodeRequestDispatcher {
   private Object dispatch(NodeRequest<?> request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     return switch (request) {
-      case VolumeChange<?> r -> volumeCommands.execute(r, this::detail);
+      case VolumeChange<?> r -> {
+        Object result = volumeCommands.execute(r, this::detail);
+        if (result instanceof VolumeChange.Deleted deleted) {
+          replicas.onDeleted(deleted.uuid());
+        }
+        yield result;
+      }
       case SnapshotChange<?> r -> snapshots.execute(r);
       case NodeRequest.Snapshots _ -> snapshots.list();
       case NodeRequest.Schedules _ -> snapshots.schedules();
@@ -163,6 +173,8 @@ public final class NodeRequestDispatcher {
       case VolumeCopy<?> r -> copies.execute(r, listener);
       case NodeRequest.Locate r -> volumeCommands.locate(r);
       case VolumeRollback<?> r -> rollbacks.execute(r, listener);
+      case VolumeReplication<?> r -> replicas.execute(r, listener);
+      case NodeRequest.Replications _ -> replicas.list();
       case NodeRequest.Assemble r -> detail(assemble(r));
       case NodeRequest.Scan _ -> scan.run();
       case NodeRequest.Stop r -> {

@@ -335,6 +335,7 @@ public final class AssemblyDiskSelector {
    *     exactly these disks
    */
   private void findMembers(UUID array, boolean foundByUuid) throws ArrayException {
+    MemberDiskScanner.checkNoneOpening(survey.named(), array);
     members = named.ofArray(array);
     survey.named().stream()
         .filter(probe -> probe.member().filter(members.list()::contains).isEmpty())
@@ -388,7 +389,9 @@ public final class AssemblyDiskSelector {
         && rejected.stream()
             .allMatch(probe -> {
               int index = survey.named().indexOf(probe);
-              if (index < 0 || !(probe instanceof ProbeResult.Excluded)) {
+              if (index < 0
+                  || !(probe instanceof ProbeResult.Excluded
+                      || probe instanceof ProbeResult.Opening)) {
                 return false;
               }
               String disk = request.disks().get(index);

@@ -42,6 +42,7 @@ public record DesiredArrayDiskFinder(DiskCatalog catalog) {
       return readableMembers(volume, uuid);
     }
     List<MemberDiskScanner.ProbeResult> probes = catalog.scanner().probeNamed(volume.disks());
+    MemberDiskScanner.checkNoneOpening(probes, uuid);
     List<String> members = ScannedDiskSet.fromProbes(probes).ofArray(uuid).names();
     if (members.isEmpty()) {
       throw ArrayException.failed(
@@ -71,7 +72,9 @@ public record DesiredArrayDiskFinder(DiskCatalog catalog) {
     MemberDiskScanner scanner = catalog.scanner();
     Map<UUID, String> present = new LinkedHashMap<>();
     List<String> unreadable = new ArrayList<>();
-    Iterator<MemberDiskScanner.ProbeResult> probes = scanner.probeNamed(array.disks()).iterator();
+    List<MemberDiskScanner.ProbeResult> results = scanner.probeNamed(array.disks());
+    MemberDiskScanner.checkNoneOpening(results, uuid);
+    Iterator<MemberDiskScanner.ProbeResult> probes = results.iterator();
     for (String disk : array.disks()) {
       switch (probes.next()) {
         case MemberDiskScanner.ProbeResult.Excluded(String why) -> unreadable.add(why);

@@ -11,6 +11,7 @@ import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockReadResult;
+import io.mirrorctl.core.pool.FileOpeningException;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.Pool;
 import io.mirrorctl.nbd.NbdClientTls;
@@ -165,6 +166,24 @@ public final class DiskOpener {
   }
 
   /**
+   * Opens a disk for reading, but does not wait for a file that its pool is slow to open.
+   *
+   * @throws FileOpeningException for such a file
+   */
+  BlockDevice probe(String disk) throws IOException {
+    if (NbdUri.hasNbdScheme(disk)) {
+      return connectOnce(disk, config().withReadOnly(true));
+    }
+    Optional<MemberFileName> file = PoolFileNames.of(disk);
+    for (Pool pool : pools.orElse(List.of())) {
+      if (file.isPresent() && pool.location(file.get()).equals(disk)) {
+        pool.preload(file.get());
+      }
+    }
+    return open(disk, new DeviceAccess.ReadOnly());
+  }
+
+  /**
    * Opens a member of a clustered array.
    *
    * @param self the node identity that is sent to disk servers; a server refuses an identity that
@@ -244,6 +263,10 @@ public final class DiskOpener {
   }
 
   private BlockDevice connect(String disk, NbdClientConfig config) throws IOException {
+    return FileOpeningException.await(() -> connectOnce(disk, config), Env.system());
+  }
+
+  private BlockDevice connectOnce(String disk, NbdClientConfig config) throws IOException {
     BlockDevice device;
     try {
       device = connector.connect(NbdUri.parse(disk), config);

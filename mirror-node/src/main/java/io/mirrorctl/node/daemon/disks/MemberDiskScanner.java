@@ -4,8 +4,8 @@ import static com.google.common.collect.ImmutableList.toImmutableList;
 
 import com.google.common.collect.ImmutableList;
 import com.google.common.collect.Streams;
+import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.BackgroundTasks;
 import io.mirrorctl.core.env.Env;
@@ -19,6 +19,7 @@ import io.mirrorctl.core.format.RollbackDetectionCounter;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.format.content.DiskReuseDetector;
+import io.mirrorctl.core.pool.FileOpeningException;
 import io.mirrorctl.nbd.NbdUri;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -76,7 +77,7 @@ public final class MemberDiskScanner {
    * @param disks opens the disks
    */
   public MemberDiskScanner(List<String> patterns, DiskOpener disks, Env env) {
-    this(patterns, disk -> disks.open(disk, new DeviceAccess.ReadOnly()), PROBE_TIMEOUT, env);
+    this(patterns, disks::probe, PROBE_TIMEOUT, env);
   }
 
   /**
@@ -218,6 +219,9 @@ public final class MemberDiskScanner {
      * other data.
      */
     record Excluded(String whyNot) implements ProbeResult {}
+
+    /** A file that its pool is still opening, so that its content is not known yet. */
+    record Opening(String whyNot) implements ProbeResult {}
   }
 
   /**
@@ -402,6 +406,18 @@ public final class MemberDiskScanner {
         .collect(toImmutableList());
   }
 
+  /**
+   * Refuses a start while a file is being opened that may be one of the members that are lacking.
+   * Such a file is not missing, and a start without it would cost the array its redundancy.
+   */
+  static void checkNoneOpening(List<ProbeResult> probes, UUID array) throws ArrayException {
+    Optional<ProbeResult> opening =
+        probes.stream().filter(ProbeResult.Opening.class::isInstance).findFirst();
+    if (opening.isPresent() && !ScannedDiskSet.fromProbes(probes).ofArray(array).isComplete()) {
+      throw ArrayException.failed(opening.get().whyNot());
+    }
+  }
+
   /** Opens disks for reading. */
   OpenDiskSet open(List<String> names) throws IOException {
     return OpenDiskSet.open(names, opener);
@@ -472,6 +488,8 @@ public final class MemberDiskScanner {
             new ProbeResult.NonMember(
                 "%s cannot be used: %s".formatted(disk, unsupported.reason()));
       };
+    } catch (FileOpeningException e) {
+      return new ProbeResult.Opening(e.getMessage());
     } catch (IOException e) {
       return new ProbeResult.Excluded(e.getMessage());
     }

@@ -35,7 +35,7 @@ final class ServedArrays implements FailoverCoordinator.Arrays {
     return arrays
         .find(array)
         .filter(one -> one.isShared() && !one.request().readOnly())
-        .filter(one -> !one.mirror().incomplete().isSet())
+        .filter(one -> !one.mirror().incomplete().refusesClients())
         .filter(one -> !arrays.isBarred(one.name()))
         .findFirst();
   }

@@ -12,6 +12,7 @@ import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.arrays.ArrayStatusReportBuilder;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
+import io.mirrorctl.node.daemon.meter.InFlightRequests;
 import io.mirrorctl.node.daemon.meter.RequestFailureTracker;
 import java.util.Optional;
 import java.util.function.Consumer;
@@ -116,8 +117,8 @@ final class ArrayHealthChecker {
               "%s cannot be written, because the storage under every member is full"
                   .formatted(name)));
     }
-    long waited = array.clientDevice().inFlight().oldestMillis();
-    if (waited >= STALL_THRESHOLD_MILLIS) {
+    InFlightRequests requests = array.clientDevice().inFlight();
+    if (requests.stalledMillis() >= STALL_THRESHOLD_MILLIS) {
       out.accept(
           finding(
                   ProblemCode.IO_STALLED,
@@ -125,7 +126,7 @@ final class ArrayHealthChecker {
                       .formatted(
                           name,
                           stallCause(status, clusterDelay).map(" because "::concat).orElse("")))
-              .age(waited));
+              .age(requests.oldestMillis()));
     }
     ArrayStatusReportBuilder.sync(status, array.sync())
         .filter(sync -> sync.paused() && !ArrayStatusReportBuilder.computesChecksums(sync))
@@ -182,7 +183,7 @@ final class ArrayHealthChecker {
   private Optional<String> stallCause(ArrayStatus status, Optional<String> clusterDelay) {
     String causes =
         Stream.concat(
-                members.slowDisks(status).map("disk %s does not respond"::formatted),
+                members.delays(status),
                 clusterDelay.filter(_ -> array.shared().isPresent()).stream())
             .collect(joining(" and "));
     return causes.isEmpty()

@@ -4,6 +4,7 @@ import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.block.DiskPathCheckCache;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.core.readd.DiskFailureCause;
 import io.mirrorctl.nbd.DiskServerHealthSource;
 import io.mirrorctl.node.daemon.PoolOverview;
@@ -18,6 +19,7 @@ import java.util.Optional;
 import java.util.UUID;
 import java.util.function.Consumer;
 import java.util.function.Function;
+import java.util.function.Supplier;
 import java.util.stream.Stream;
 
 /**
@@ -29,11 +31,19 @@ final class MemberDiskHealthCheck {
   private static final long MIN_FREE_BYTES = 1 << 20;
   private static final long SLOW_THRESHOLD_MILLIS = 1_000;
 
+  /**
+   * The time without a completed request after which a disk can count as unresponsive. It is less
+   * than the stall threshold, so that no disk counts as the working copy when all hang together.
+   */
+  private static final long MIN_SILENCE_MILLIS =
+      ArrayHealthChecker.STALL_THRESHOLD_MILLIS - SLOW_THRESHOLD_MILLIS;
+
   private final RunningArray array;
   private final Function<String, Optional<MeteredDisk>> openDisks;
   private final Env env;
   private final Map<MeteredDisk, AsyncProbeResultCache<Inspection>> probes = new LinkedHashMap<>();
   private final Map<UUID, DiskErrorHistory> errors = new HashMap<>();
+  private PoolOverview latestPools = PoolOverview.NONE;
 
   /**
    * The result of inspecting one disk. The inspection runs in the background, because its system
@@ -55,6 +65,7 @@ final class MemberDiskHealthCheck {
   }
 
   void findProblems(ArrayStatus status, PoolOverview pools, Consumer<HealthFinding> out) {
+    latestPools = pools;
     refreshProbes(status);
     boolean hasWorkingCopy =
         status.members().stream()
@@ -67,9 +78,9 @@ final class MemberDiskHealthCheck {
           .update(member.readErrors(), corruptBlocks(member), isAway(member, pools));
       if (!(member.state() instanceof MemberState.Faulty)) {
         fault(member, ArrayHealthChecker.STALL_THRESHOLD_MILLIS)
-            .ifPresent(fault ->
-                out.accept(
-                    unresponsive(member, fault.state(), hasWorkingCopy).cause(fault.error())));
+            .map(fault -> unresponsive(member, fault.state(), hasWorkingCopy).cause(fault.error()))
+            .or(() -> slow(member))
+            .ifPresent(out);
         findErrors(member, out);
       }
     }
@@ -138,14 +149,6 @@ final class MemberDiskHealthCheck {
         .orElse(0L);
   }
 
-  /** Returns the disks that might be delaying client requests. */
-  Stream<String> slowDisks(ArrayStatus status) {
-    return status.members().stream()
-        .filter(
-            member -> member.state().receives() && fault(member, SLOW_THRESHOLD_MILLIS).isPresent())
-        .map(ArrayStatus.MemberStatus::disk);
-  }
-
   /**
    * Returns the resource status (free space and certificates) of each disk's host, as of the last
    * call to {@link #findProblems}.
@@ -211,13 +214,71 @@ final class MemberDiskHealthCheck {
                 new Fault(
                     "is unreachable", disk.trouble().orElse("").replace(disk.name() + ": ", "")));
           }
-          if (disk.inFlight().oldestMillis() >= limitMillis) {
+          if (isUnresponsive(disk, () -> neighborsOf(member), limitMillis)) {
             return Optional.of(new Fault("does not respond", ""));
           }
           return Optional.ofNullable(probes.get(disk))
               .flatMap(probe -> probe.latest().fault())
               .map(error -> new Fault("is unusable", error));
         });
+  }
+
+  /**
+   * Returns whether a disk completes no requests although one has waited for the given time, or
+   * whether a request is stuck while others complete.
+   *
+   * @param neighbors the members that share the disk's pool, behind whose requests it may wait
+   */
+  static boolean isUnresponsive(
+      MeteredDisk disk, Supplier<Stream<MeteredDisk>> neighbors, long limitMillis) {
+    long silence = Math.max(limitMillis, MIN_SILENCE_MILLIS);
+    return (disk.inFlight().oldestMillis() >= limitMillis
+            && disk.millisSinceSuccess() >= silence
+            && neighbors.get().allMatch(other -> other.millisSinceSuccess() >= silence))
+        || disk.inFlight().stalledMillis() >= Timeouts.SLOW_DISK.toMillis();
+  }
+
+  private Stream<MeteredDisk> neighborsOf(ArrayStatus.MemberStatus member) {
+    List<PoolOverview.Member> all =
+        latestPools.volumes().stream().flatMap(volume -> volume.members().stream()).toList();
+    return all.stream()
+        .filter(own -> own.disk().equals(member.disk()))
+        .flatMap(own -> all.stream().filter(other -> other.pool().equals(own.pool())))
+        .flatMap(other -> openDisks.apply(other.disk()).stream());
+  }
+
+  /** Describes each disk that might be delaying client requests. */
+  Stream<String> delays(ArrayStatus status) {
+    return status.members().stream()
+        .filter(member -> member.state().receives())
+        .flatMap(member -> delay(member).stream());
+  }
+
+  private Optional<String> delay(ArrayStatus.MemberStatus member) {
+    if (fault(member, SLOW_THRESHOLD_MILLIS).isPresent()) {
+      return Optional.of("disk %s does not respond".formatted(member.disk()));
+    }
+    return hasWaited(member, SLOW_THRESHOLD_MILLIS)
+        ? Optional.of("disk %s is slow".formatted(member.disk()))
+        : Optional.empty();
+  }
+
+  private boolean hasWaited(ArrayStatus.MemberStatus member, long millis) {
+    return openDisks
+        .apply(member.disk())
+        .filter(disk -> disk.inFlight().oldestMillis() >= millis)
+        .isPresent();
+  }
+
+  private Optional<HealthFinding> slow(ArrayStatus.MemberStatus member) {
+    return hasWaited(member, ArrayHealthChecker.STALL_THRESHOLD_MILLIS)
+        ? Optional.of(
+            new HealthFinding(
+                ProblemCode.DISK_SLOW,
+                array.name(),
+                member.disk(),
+                "Disk %s of %s is working, but slowly".formatted(member.disk(), array.name())))
+        : Optional.empty();
   }
 
   private HealthFinding unresponsive(

@@ -20,6 +20,7 @@ import io.mirrorctl.node.daemon.FileSystemUsage;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.OutsideClient;
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
@@ -108,7 +109,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
   private volatile Supplier<NodeVolumes.Report> poolQuery = () -> NodeVolumes.Report.EMPTY;
   private volatile Await.Task<List<Problem>> attachmentQuery = List::of;
   private volatile Await.Task<List<FileSystemUsage>> fileSystemQuery = List::of;
-  private volatile Supplier<List<String>> outdatedClients = List::of;
+  private volatile Supplier<List<OutsideClient>> outdatedClients = List::of;
   private volatile BooleanSupplier knowsItsArrays = () -> true;
   private volatile long startedMillis;
 
@@ -281,7 +282,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
   }
 
   /** Sets the query for the outside clients that need new files. It must not block. */
-  public void watchClients(Supplier<List<String>> outdated) {
+  public void watchClients(Supplier<List<OutsideClient>> outdated) {
     outdatedClients = outdated;
   }
 
@@ -309,7 +310,15 @@ public final class NodeHealthMonitor implements AutoCloseable {
             .toList();
     fileSystems.update(
         fileSystemQuery.run().stream().filter(one -> known.contains(one.array())).toList());
+    // What a demotion has stopped is restored by the promotion.
+    List<String> demoted =
+        arrays.all().stream()
+            .filter(one -> one.mirror().incomplete().isDemoted())
+            .map(RunningArray::name)
+            .toList();
     return attachmentQuery.run().stream()
+        .filter(problem ->
+            !(ProblemCode.ROLLBACK_DETACHED.matches(problem) && demoted.contains(problem.array())))
         .map(problem -> {
           HealthFinding finding =
               new HealthFinding(
@@ -587,7 +596,7 @@ public final class NodeHealthMonitor implements AutoCloseable {
         if (array.mirror().incomplete().isSet()) {
           // Failover waits for the rollback, so the remedies of its own problems would not help.
           rollbackProblem(array).ifPresent(found::add);
-        } else {
+        } else if (!array.mirror().incomplete().isDemoted()) {
           holders.failoverOf(array).ifPresent(view -> found.addAll(failoverProblems(array, view)));
         }
       }
@@ -632,7 +641,11 @@ public final class NodeHealthMonitor implements AutoCloseable {
         .findFirst();
   }
 
-  private static HealthFinding outdatedClientFinding(String client) {
+  private static HealthFinding outdatedClientFinding(OutsideClient outdated) {
+    String client = outdated.name();
+    if (OutsideClient.replicatedBy(client).isPresent()) {
+      return ReplicaHealthCheck.outdatedGrant(client, outdated.volumes().getFirst());
+    }
     return new HealthFinding(
             ProblemCode.CLIENT_OUTDATED,
             "",

@@ -92,10 +92,11 @@ final class PoolHealthCheck {
     }
     unclaimedFiles().ifPresent(result::add);
     keptFiles().ifPresent(result::add);
-    SnapshotHealthCheck.of(overview).ifPresent(result::add);
+    result.addAll(SnapshotHealthCheck.of(overview));
     result.addAll(SnapshotDamageHealthCheck.of(overview));
     SnapshotHealthCheck.ofSpace(overview).ifPresent(result::add);
     result.addAll(ScheduleHealthCheck.of(overview));
+    result.addAll(ReplicaHealthCheck.of(overview));
     return result;
   }
 

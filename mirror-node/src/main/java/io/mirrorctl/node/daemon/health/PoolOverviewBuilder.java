@@ -5,14 +5,11 @@ import io.mirrorctl.core.pool.PoolStatus;
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.PoolOverview.Obstacle;
 import io.mirrorctl.node.daemon.PoolOverview.UnusedFile;
-import io.mirrorctl.node.daemon.SnapshotDetail;
-import io.mirrorctl.node.daemon.SnapshotSchedule;
 import io.mirrorctl.node.daemon.volumes.NodeVolumes;
 import io.mirrorctl.volume.state.VolumeFile;
 import io.mirrorctl.volume.state.VolumeReport;
 import io.mirrorctl.volume.state.VolumeReport.PoolState;
 import java.util.Comparator;
-import java.util.List;
 import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.stream.LongStream;
@@ -20,16 +17,18 @@ import java.util.stream.LongStream;
 /** Converts the report of the volume logic into the form that displays use. */
 record PoolOverviewBuilder(VolumeReport report) {
   static PoolOverview build(NodeVolumes.Report known) {
-    return new PoolOverviewBuilder(known.volumes()).build(known.snapshots(), known.schedules());
+    return new PoolOverviewBuilder(known.volumes()).overview(known);
   }
 
-  private PoolOverview build(List<SnapshotDetail> snapshots, List<SnapshotSchedule> schedules) {
+  private PoolOverview overview(NodeVolumes.Report known) {
     return new PoolOverview(
         report.pools().stream().map(PoolOverviewBuilder::pool).toList(),
         report.volumes().stream().map(this::volume).toList(),
         report.strayFiles().stream().map(this::file).toList(),
-        snapshots,
-        schedules);
+        known.snapshots(),
+        known.schedules(),
+        known.copying(),
+        known.replicas());
   }
 
   private static PoolOverview.Pool pool(PoolState state) {

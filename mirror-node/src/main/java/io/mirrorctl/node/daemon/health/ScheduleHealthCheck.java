@@ -35,7 +35,10 @@ final class ScheduleHealthCheck {
         // A host that was switched off catches up as soon as its volumes run.
         .planned(cause.isEmpty())
         .advice(
-            "The schedule keeps trying while the volume runs, and deletes nothing until it succeeds. If a pool lacks space, delete snapshots, enlarge the pool, or run mirrorctl setup --overcommit N on its host.")
+            "The schedule keeps trying while the volume runs, and deletes nothing until it succeeds. "
+                + (cause.isEmpty()
+                    ? "Start the volume if it is stopped. Otherwise, mirrorctl status shows the cause on one of the hosts that run it."
+                    : "If a pool lacks space, delete snapshots, enlarge the pool, or run mirrorctl setup --overcommit N on its host."))
         .fallback(
             "To end a schedule, run:",
             "mirrorctl snapshot %s --keep off",

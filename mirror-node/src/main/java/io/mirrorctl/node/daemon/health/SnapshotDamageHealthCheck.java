@@ -2,9 +2,11 @@ package io.mirrorctl.node.daemon.health;
 
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.SnapshotCopying;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.TreeMap;
 import java.util.stream.Collectors;
 
@@ -41,26 +43,34 @@ final class SnapshotDamageHealthCheck {
             .allMatch(snapshot ->
                 snapshot.copies().stream().anyMatch(copy -> copy.present() && !copy.damaged()));
     boolean hasVolume = overview.volume(volume).isPresent();
-    return new HealthFinding(
-            ProblemCode.SNAPSHOT_DAMAGED,
-            "",
-            volume,
-            "%s %s damaged in %s"
-                .formatted(
-                    PoolOverview.abbreviate(names),
-                    names.size() == 1 ? "is" : "are",
-                    PoolOverview.abbreviate(pools)))
-        .detail(
-            hasSpares
-                ? "Readers take the affected blocks from another copy"
-                : "Without an intact copy, a snapshot may be unreadable")
-        .advice(
-            (hasVolume
-                    ? "Run mirrorctl check %s --mend, because the volume can share the damaged blocks. "
-                        .formatted(volume)
-                    : "Run mirrorctl check %s to see the extent of the damage. "
-                        .formatted(names.getFirst()))
-                + "Copies of snapshots are not repaired, but mirrorctl export VOLUME@NAME FILE saves one that is still readable. When a damaged snapshot is no longer needed, delete it:")
-        .command("mirrorctl delete %s --force", names.getFirst());
+    HealthFinding finding =
+        new HealthFinding(
+                ProblemCode.SNAPSHOT_DAMAGED,
+                "",
+                volume,
+                "%s %s damaged in %s"
+                    .formatted(
+                        PoolOverview.abbreviate(names),
+                        names.size() == 1 ? "is" : "are",
+                        PoolOverview.abbreviate(pools)))
+            .detail(
+                hasSpares
+                    ? "Readers take the affected blocks from another copy"
+                    : "Without an intact copy, a snapshot may be unreadable");
+    Optional<SnapshotCopying> repair =
+        overview.copying().stream().filter(work -> work.volume().equals(volume)).findFirst();
+    repair.ifPresent(
+        work -> finding.detail("They are repaired automatically. At present, " + work.state()));
+    if (!hasSpares) {
+      finding.detail(
+          "If the repair fails, mirrorctl export VOLUME@NAME FILE lists the lost sectors, and mirrorctl delete VOLUME@NAME --force removes a snapshot that you no longer need");
+    }
+    return hasVolume
+        ? finding
+            .advice("The volume can share the damaged blocks, so check it:")
+            .command("mirrorctl check %s --mend", volume)
+        : finding
+            .advice("To see the extent of the damage, run:")
+            .command("mirrorctl check %s", names.getFirst());
   }
 }

@@ -3,77 +3,83 @@ package io.mirrorctl.node.daemon.health;
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.Severity;
+import io.mirrorctl.node.daemon.SnapshotCopying;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.SnapshotSchedule;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
 import java.util.TreeSet;
 
 /**
- * The health check of snapshots. One lost pool affects many of them, so they share one finding. A
- * pool that is merely unavailable has a finding of its own.
+ * The health check of snapshots. One lost pool affects many of them, so those of a volume share one
+ * finding. A pool that is merely unavailable has a finding of its own.
  */
 final class SnapshotHealthCheck {
   private SnapshotHealthCheck() {}
 
-  static Optional<HealthFinding> of(PoolOverview overview) {
-    List<SnapshotDetail> degraded =
+  static List<HealthFinding> of(PoolOverview overview) {
+    List<HealthFinding> findings = new ArrayList<>();
+    lost(overview).ifPresent(findings::add);
+    for (SnapshotCopying work : overview.copying()) {
+      boolean isRepair =
+          overview.snapshotsOf(work.volume()).stream()
+              .anyMatch(one -> one.copies().stream().anyMatch(SnapshotDetail.Copy::damaged));
+      if (!work.lacking().isEmpty() || (!work.leaving().isEmpty() && !isRepair)) {
+        findings.add(unfinished(work));
+      }
+    }
+    return findings;
+  }
+
+  private static Optional<HealthFinding> lost(PoolOverview overview) {
+    List<String> names =
         overview.snapshots().stream()
-            .filter(SnapshotDetail::finished)
-            .filter(snapshot -> snapshot.copies().stream().anyMatch(SnapshotDetail.Copy::missing))
+            .filter(snapshot -> snapshot.state().equals(SnapshotDetail.LOST))
+            .map(SnapshotDetail::name)
             .toList();
-    List<String> names = degraded.stream().map(SnapshotDetail::name).toList();
     if (names.isEmpty()) {
       return Optional.empty();
     }
-    long lost =
-        overview.snapshots().stream()
-            .filter(snapshot -> snapshot.state().equals(SnapshotDetail.LOST))
-            .count();
-    String message =
-        "%s lost a copy: %s%s"
-            .formatted(
-                names.size() == 1 ? "1 snapshot has" : names.size() + " snapshots have",
-                PoolOverview.abbreviate(names),
-                lost == 0 ? "" : ". No copy is left of %d of them".formatted(lost));
-    var finding = new HealthFinding(ProblemCode.SNAPSHOT_DEGRADED, "", "snapshots", message);
-    Optional<SnapshotDetail> lasting =
-        degraded.stream().filter(one -> !willExpire(one, overview)).findFirst();
-    if (lasting.isEmpty()) {
-      return Optional.of(
-          finding
-              .severity(Severity.INFO)
-              .automatic("Their schedules replace them with new snapshots over time")
-              .advice(
-                  "Lost copies are not rebuilt. To protect one of these snapshots, save it with mirrorctl export VOLUME@NAME FILE."));
-    }
+    String message = "No copy is left of " + PoolOverview.abbreviate(names);
     return Optional.of(
-        finding
+        new HealthFinding(ProblemCode.SNAPSHOT_DEGRADED, "", "lost snapshots", message)
             .advice(
-                "Lost copies are not rebuilt. If a snapshot is still needed, first save it with mirrorctl export VOLUME@NAME FILE, or with mirrorctl create CLONE --from VOLUME@NAME. Then delete it:")
-            .command("mirrorctl delete %s --force", lasting.get().name()));
+                "If the disk of a removed pool still works, add it with mirrorctl setup --pool DISK. Otherwise, delete what remains of each:")
+            .command("mirrorctl delete %s --force", names.getFirst()));
   }
 
-  /** Returns whether a snapshot is still useful, and a schedule will delete it in due course. */
-  private static boolean willExpire(SnapshotDetail snapshot, PoolOverview overview) {
-    return snapshot.scheduled()
-        && !snapshot.state().equals(SnapshotDetail.LOST)
-        && overview
-            .scheduleOf(snapshot.volume())
-            .filter(one -> !one.state().equals(SnapshotSchedule.OFF))
-            .isPresent();
+  private static HealthFinding unfinished(SnapshotCopying work) {
+    List<String> names = work.lacking();
+    String message =
+        names.isEmpty()
+            ? "The snapshots of %s are leaving %s"
+                .formatted(work.volume(), PoolOverview.abbreviate(work.leaving()))
+            : "%s a copy: %s"
+                .formatted(
+                    names.size() == 1 ? "1 snapshot lacks" : names.size() + " snapshots lack",
+                    PoolOverview.abbreviate(names));
+    var finding =
+        new HealthFinding(ProblemCode.SNAPSHOT_DEGRADED, "", work.volume(), message)
+            .detail("At present, " + work.state());
+    return work.blocked()
+        ? finding.advice("The copying continues when that is resolved.")
+        : finding.severity(Severity.INFO).automatic("Snapshots are copied automatically");
   }
 
-  /** Reports the volumes that have snapshots, and whose next one would not fit. */
+  /** Reports the volumes that have snapshots or a schedule, and whose next one would not fit. */
   static Optional<HealthFinding> ofSpace(PoolOverview overview) {
     Set<String> volumes = new TreeSet<>();
     Set<String> pools = new TreeSet<>();
     for (PoolOverview.Volume volume : overview.volumes()) {
       List<SnapshotDetail> snapshots =
           overview.snapshotsOf(volume.name()).stream().filter(SnapshotDetail::finished).toList();
+      boolean expectsSnapshot =
+          !snapshots.isEmpty()
+              || overview.scheduleOf(volume.name()).flatMap(SnapshotSchedule::due).isPresent();
       for (PoolOverview.Member member : volume.members()) {
-        if (!snapshots.isEmpty() && lacksSpace(overview, member, snapshots)) {
+        if (expectsSnapshot && lacksSpace(overview, member, snapshots)) {
           volumes.add(volume.name());
           pools.add(member.pool());
         }

@@ -14,6 +14,7 @@ import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.OutsideClient;
+import io.mirrorctl.node.daemon.VolumeReplication;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import java.io.Closeable;
@@ -66,7 +67,7 @@ public final class ClientRegistry implements Closeable {
   private String portFailure = "";
 
   private volatile Optional<Future<?>> periodic = Optional.empty();
-  private volatile List<String> outdated = List.of();
+  private volatile List<OutsideClient> outdated = List.of();
 
   /**
    * Creates the registry.
@@ -159,7 +160,7 @@ public final class ClientRegistry implements Closeable {
     outdated =
         clients.entrySet().stream()
             .filter(one -> one.getValue().isOutdated(authorities))
-            .map(Map.Entry::getKey)
+            .map(one -> describe(one.getKey(), one.getValue(), true))
             .toList();
   }
 
@@ -184,7 +185,12 @@ public final class ClientRegistry implements Closeable {
   private Map<String, OutsideClients.Rights> rights() {
     Map<String, OutsideClients.Rights> all = new HashMap<>();
     clients.forEach((name, client) -> {
-      var rights = new OutsideClients.Rights(name, Set.copyOf(client.arrays()), client.readOnly());
+      var rights =
+          new OutsideClients.Rights(
+              name,
+              Set.copyOf(client.arrays()),
+              client.readOnly(),
+              OutsideClient.replicatedBy(name));
       client.credentials().forEach(one -> all.put(one.certificate(), rights));
     });
     return all;
@@ -225,7 +231,7 @@ public final class ClientRegistry implements Closeable {
   }
 
   /** Returns the clients whose latest files lack an authority of this node. Does not block. */
-  public List<String> outdated() {
+  public List<OutsideClient> outdated() {
     return outdated;
   }
 
@@ -254,12 +260,19 @@ public final class ClientRegistry implements Closeable {
   public List<OutsideClient> list() throws IOException {
     return readAll().entrySet().stream()
         .map(one ->
-            new OutsideClient(
+            describe(
                 one.getKey(),
-                one.getValue().arrays().stream().map(this::nameOf).toList(),
-                one.getValue().readOnly(),
-                outdated.contains(one.getKey())))
+                one.getValue(),
+                outdated.stream().anyMatch(old -> old.name().equals(one.getKey()))))
         .toList();
+  }
+
+  private OutsideClient describe(String name, ClientRecord client, boolean isOutdated) {
+    List<String> volumes =
+        Stream.concat(client.arrays().stream(), OutsideClient.replicatedBy(name).stream())
+            .map(this::nameOf)
+            .toList();
+    return new OutsideClient(name, volumes, client.readOnly(), isOutdated);
   }
 
   private String nameOf(UUID array) {
@@ -278,13 +291,7 @@ public final class ClientRegistry implements Closeable {
                 new ClientRecord(uuids, request.readOnly(), List.of(request.credentials()))));
     lock.lock();
     try {
-      if (request.port().isPresent() != serverAuthorities().isEmpty()) {
-        throw new CommandException(
-            ExitCode.FAILED, "another command has just changed the clients; repeat this one");
-      }
-      if (request.port().isPresent()) {
-        port.orElseThrow().create(request.port().get());
-      }
+      openPort(request.port());
       change(
           request.client(),
           current -> {
@@ -299,6 +306,38 @@ public final class ClientRegistry implements Closeable {
       return urls();
     } finally {
       lock.unlock();
+    }
+  }
+
+  private void openPort(Optional<OutsideClient.Port> settings) throws IOException {
+    if (settings.isPresent() != serverAuthorities().isEmpty()) {
+      throw new CommandException(
+          ExitCode.FAILED, "another command has just changed the clients; repeat this one");
+    }
+    if (settings.isPresent()) {
+      port.orElseThrow().create(settings.get());
+    }
+  }
+
+  /** Replaces the grant of an array, and returns the addresses of the nodes. */
+  public List<Endpoint> grant(UUID array, VolumeReplication.Grant request) throws IOException {
+    String text =
+        VersionedJsonCodec.encode(
+            new ClientRecord(List.of(), true, List.of(request.credentials())));
+    lock.lock();
+    try {
+      openPort(request.port());
+      change(OutsideClient.grantOf(array), _ -> Optional.of(text));
+      return nodeAddresses().toList();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Removes the grant of an array, if it has one. */
+  public void revokeGrant(UUID array) throws IOException {
+    if (store().readAll().containsKey(OutsideClient.grantOf(array))) {
+      var _ = revoke(OutsideClient.grantOf(array));
     }
   }
 
@@ -354,14 +393,18 @@ public final class ClientRegistry implements Closeable {
   }
 
   private List<String> urls() {
+    return nodeAddresses()
+        .map(address -> new NbdUri(true, address, "", Optional.empty()).toString())
+        .toList();
+  }
+
+  private Stream<Endpoint> nodeAddresses() {
     Stream<Endpoint> own =
         port.map(SingleHostPort::addresses).orElseGet(addresses).stream()
             .filter(Endpoint.Tcp.class::isInstance)
             .map(address -> NodeAddressRegistry.advertisedAddress(address).orElse(address));
     return Stream.concat(own, peers.nbdAddresses().values().stream().flatMap(List::stream))
-        .map(address -> new NbdUri(true, address, "", Optional.empty()).toString())
-        .distinct()
-        .toList();
+        .distinct();
   }
 
   /** Closes the port of a single host. Call this method before the arrays stop. */

@@ -6,9 +6,12 @@ import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.SnapshotName;
 import io.mirrorctl.volume.state.Departures;
 import io.mirrorctl.volume.state.Fills;
+import io.mirrorctl.volume.state.ReplicaRecord;
+import io.mirrorctl.volume.state.Replication;
 import io.mirrorctl.volume.state.RollbackRecord;
 import io.mirrorctl.volume.state.ScheduleRecord;
 import io.mirrorctl.volume.state.SnapshotStore;
+import io.mirrorctl.volume.state.SourceRecord;
 import io.mirrorctl.volume.state.VolumeRecord;
 import io.mirrorctl.volume.state.VolumeStore;
 import java.io.Closeable;
@@ -26,6 +29,7 @@ import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.UnaryOperator;
+import java.util.regex.Pattern;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -43,6 +47,10 @@ public final class VolumeRecordStore implements VolumeStore {
   private static final String DRAINED = "drained";
   private static final String DEPARTURES = "departures-";
   private static final String ROLLBACK = "rollback-";
+  private static final String REPLICA = "replica-";
+  private static final String SOURCE = "source-";
+  private static final Pattern SOURCE_KEY =
+      Pattern.compile(SOURCE + "[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}");
   private static final String FILLS = "fills";
   private static final String SNAPSHOTS = "snapshots";
   private static final Duration LOCK_TIMEOUT = Duration.ofSeconds(60);
@@ -289,6 +297,62 @@ public final class VolumeRecordStore implements VolumeStore {
   @Override
   public void setSchedule(UUID array, Optional<ScheduleRecord> schedule) throws IOException {
     bound(settings).change(SCHEDULE + array, _ -> schedule.map(VersionedJsonCodec::encode));
+  }
+
+  @Override
+  public Replication readReplication() throws IOException {
+    Map<String, ReplicaRecord> replicas = new TreeMap<>();
+    Map<UUID, SourceRecord> sources = new TreeMap<>();
+    Map<String, String> texts = settings.isEmpty() ? Map.of() : bound(settings).readAll();
+    texts.forEach((key, text) -> {
+      if (key.startsWith(REPLICA)) {
+        replicationIn(key, text, ReplicaRecord.class)
+            .ifPresent(one -> replicas.put(key.substring(REPLICA.length()), one));
+      } else if (SOURCE_KEY.matcher(key).matches()) {
+        replicationIn(key, text, SourceRecord.class)
+            .ifPresent(one -> sources.put(UUID.fromString(key.substring(SOURCE.length())), one));
+      }
+    });
+    return new Replication(replicas, sources);
+  }
+
+  private <T extends Record> Optional<T> replicationIn(String key, String text, Class<T> type) {
+    try {
+      return Optional.of(VersionedJsonCodec.decode(text, type));
+    } catch (IOException e) {
+      if (reported.add(SETTINGS + "/" + key)) {
+        LOG.log(
+            Level.WARNING,
+            "cannot read the record {0}: {1}; set the replica up again",
+            key,
+            e.getMessage());
+      }
+      return Optional.empty();
+    }
+  }
+
+  @Override
+  public void updateReplica(String name, UnaryOperator<Optional<ReplicaRecord>> change)
+      throws IOException {
+    updateReplication(REPLICA + name, ReplicaRecord.class, change);
+  }
+
+  @Override
+  public void updateSource(UUID array, UnaryOperator<Optional<SourceRecord>> change)
+      throws IOException {
+    updateReplication(SOURCE + array, SourceRecord.class, change);
+  }
+
+  private <T extends Record> void updateReplication(
+      String key, Class<T> type, UnaryOperator<Optional<T>> change) throws IOException {
+    bound(settings)
+        .change(
+            key,
+            text -> {
+              Optional<T> current = text.flatMap(stored -> replicationIn(key, stored, type));
+              Optional<T> next = change.apply(current);
+              return next.equals(current) ? text : next.map(VersionedJsonCodec::encode);
+            });
   }
 
   @Override

@@ -24,6 +24,12 @@ public final class InFlightRequests {
   /** The time at which the current generation of requests began. Guarded by this. */
   private long generationStartNanos;
 
+  /** The completions of the older generation when it was last observed. Guarded by this. */
+  private long observedCompletions;
+
+  /** The time at which the older generation was last seen to advance. Guarded by this. */
+  private long advancedNanos;
+
   InFlightRequests(Ticker ticker) {
     this.ticker = ticker;
     this.generationStartNanos = ticker.read();
@@ -57,8 +63,28 @@ public final class InFlightRequests {
     int older = 1 - currentGeneration;
     if (count(older) == 0) {
       generationStartNanos = ticker.read();
+      advancedNanos = generationStartNanos;
       currentGeneration = older;
     }
+    observeCompletions();
+  }
+
+  private void observeCompletions() {
+    long completions = completed[1 - currentGeneration].sum();
+    if (completions != observedCompletions) {
+      observedCompletions = completions;
+      advancedNanos = ticker.read();
+    }
+  }
+
+  /**
+   * Returns a lower bound on the time for which none of the oldest requests has completed. The
+   * result stays small while a queue advances, however long it is. It grows if a request is stuck,
+   * even while later ones complete.
+   */
+  public synchronized long stalledMillis() {
+    observeCompletions();
+    return Math.min(oldestMillis(), TimeUnit.NANOSECONDS.toMillis(ticker.read() - advancedNanos));
   }
 
   /** Returns a summary of the requests in flight, or an empty result if there are none. */

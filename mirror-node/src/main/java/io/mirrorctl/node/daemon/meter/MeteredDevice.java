@@ -13,6 +13,7 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.List;
 import java.util.Set;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.LongAdder;
 
 /**
@@ -20,6 +21,9 @@ import java.util.concurrent.atomic.LongAdder;
  * taking a lock.
  */
 public class MeteredDevice implements BlockDevice {
+  /** Limits how often the threads that complete requests write to a shared field. */
+  private static final long SUCCESS_RESOLUTION_NANOS = TimeUnit.MILLISECONDS.toNanos(10);
+
   private final BlockDevice device;
   private final Ticker ticker;
   private final InFlightRequests inFlight;
@@ -30,12 +34,14 @@ public class MeteredDevice implements BlockDevice {
   private final LatencyHistogram flushes = new LatencyHistogram();
   private final LongAdder failures = new LongAdder();
   private final RequestFailureTracker failureTracker;
+  private volatile long lastSuccessNanos;
 
   public MeteredDevice(BlockDevice device, Ticker ticker) {
     this.device = device;
     this.ticker = ticker;
     this.inFlight = new InFlightRequests(ticker);
     this.failureTracker = new RequestFailureTracker(device, reads, ticker);
+    this.lastSuccessNanos = ticker.read();
   }
 
   /**
@@ -71,6 +77,11 @@ public class MeteredDevice implements BlockDevice {
 
   public final InFlightRequests inFlight() {
     return inFlight;
+  }
+
+  /** Returns the time since a request last succeeded, or since this wrapper was created. */
+  public final long millisSinceSuccess() {
+    return TimeUnit.NANOSECONDS.toMillis(ticker.read() - lastSuccessNanos);
   }
 
   /** Returns the underlying device. */
@@ -258,7 +269,11 @@ public class MeteredDevice implements BlockDevice {
       long bytes) {
     inFlight.end(generation);
     if (succeeded) {
-      histogram.add(ticker.read() - startNanos);
+      long now = ticker.read();
+      if (now - lastSuccessNanos >= SUCCESS_RESOLUTION_NANOS) {
+        lastSuccessNanos = now;
+      }
+      histogram.add(now - startNanos);
       byteCounter.add(bytes);
     } else {
       failures.increment();

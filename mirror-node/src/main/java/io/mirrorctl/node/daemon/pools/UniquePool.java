@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon.pools;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
+import io.mirrorctl.core.pool.ImageBuilds;
 import io.mirrorctl.core.pool.ImageChanges;
 import io.mirrorctl.core.pool.ImageProgress;
 import io.mirrorctl.core.pool.MemberFileName;
@@ -85,6 +86,11 @@ record UniquePool(Pool pool, PoolProbe probe, String label, Supplier<Optional<St
   }
 
   @Override
+  public void preload(MemberFileName file) throws IOException {
+    pool.preload(file);
+  }
+
+  @Override
   public void fence(Map<Integer, Long> departed) throws PoolException {
     pool.fence(departed);
   }
@@ -152,6 +158,11 @@ record UniquePool(Pool pool, PoolProbe probe, String label, Supplier<Optional<St
       public long cloneInto(SnapshotId id, MemberFileName member, long dataOffset, long from)
           throws PoolException {
         return unique().images().cloneInto(id, member, dataOffset, from);
+      }
+
+      @Override
+      public ImageBuilds builds() throws PoolException {
+        return unique().images().builds();
       }
     };
   }

@@ -176,6 +176,7 @@ public final class NodeCore implements Closeable {
             access.volumes(),
             events,
             recordTasks.env());
+    nbd.exports().offerReplicas(volumes.replicaService(config.name()));
   }
 
   /** Starts the arrays and the front ends. From then on, the node rejoins its cluster by itself. */

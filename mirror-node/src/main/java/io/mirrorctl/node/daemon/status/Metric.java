@@ -263,6 +263,12 @@ public final class Metric {
           "Snapshots of a present or deleted volume, by state: creating, ready, unavailable, lost, deleting.",
           "array",
           "state");
+  static final Metric REPLICA_AGE =
+      gauge(
+          "replica_age_seconds",
+          "Age of the data in the last complete transfer, by this site's role: source, replica.",
+          "array",
+          "role");
   static final Metric SNAPSHOT_NEWEST =
       gauge(
           "snapshot_newest_timestamp_seconds",

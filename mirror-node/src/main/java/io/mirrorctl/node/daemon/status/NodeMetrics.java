@@ -15,6 +15,7 @@ import io.mirrorctl.node.daemon.FileSystemUsage;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.PoolOverview.UnusedFile;
+import io.mirrorctl.node.daemon.ReplicaStatus;
 import io.mirrorctl.node.daemon.ShortDiskNames;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.arrays.ArrayStatusReportBuilder;
@@ -27,6 +28,7 @@ import io.mirrorctl.node.daemon.meter.InFlightRequests;
 import io.mirrorctl.node.daemon.meter.MeteredDevice;
 import io.mirrorctl.node.targets.TargetStatus;
 import io.prometheus.metrics.model.snapshots.MetricSnapshots;
+import java.time.InstantSource;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -50,7 +52,8 @@ final class NodeMetrics {
           "halted",
           "path-lost",
           "waiting",
-          "incomplete");
+          "incomplete",
+          "demoted");
 
   private static final List<String> MEMBER_STATES =
       List.of("in-sync", "recovering", "replacing", "spare", "faulty");
@@ -60,17 +63,20 @@ final class NodeMetrics {
 
   private final IscsiFrontEnd iscsi;
   private final NodeHealthMonitor health;
+  private final InstantSource clock;
 
   NodeMetrics(
       RunningArrayRegistry arrays,
       SlotOwnerLookup slots,
       IscsiFrontEnd iscsi,
-      NodeHealthMonitor health) {
+      NodeHealthMonitor health,
+      InstantSource clock) {
     this.arrays = arrays;
     this.slots = slots;
 
     this.iscsi = iscsi;
     this.health = health;
+    this.clock = clock;
   }
 
   MetricSnapshots collect(boolean ready) {
@@ -99,6 +105,12 @@ final class NodeMetrics {
     PoolOverview storage = health.pools();
     addPools(storage, families);
     addSnapshots(storage, families);
+    for (ReplicaStatus replica : storage.replicas()) {
+      replica
+          .ageAt(clock.instant())
+          .ifPresent(age ->
+              families.add(Metric.REPLICA_AGE, age.toSeconds(), replica.volume(), replica.role()));
+    }
     Map<String, TargetTraffic> traffic = iscsi.traffic();
     for (TargetStatus target : iscsi.list()) {
       addTarget(target, traffic.getOrDefault(target.iqn(), TargetTraffic.NONE), families);

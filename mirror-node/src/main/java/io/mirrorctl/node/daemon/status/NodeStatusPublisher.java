@@ -62,7 +62,7 @@ public final class NodeStatusPublisher implements HttpEndpoint.Source, AutoClose
     this.events = events;
     this.env = env;
     this.health = health;
-    this.metrics = new NodeMetrics(arrays, slots, iscsi, health);
+    this.metrics = new NodeMetrics(arrays, slots, iscsi, health, env.wallClock());
     this.statusFeed =
         new StatusPageFeed(
             new StatusPageCollector(slots, arrays, iscsi, events, waitReports, health, env)

@@ -95,7 +95,7 @@ public final class ClientLoadMonitor implements AutoCloseable {
     totals.forEach((array, total) -> {
       double load =
           (double) (total - busyNanos.getOrDefault(array, total)) / Math.max(1, now - measuredAt);
-      boolean syncing = array.sync().progress().filter(progress -> !progress.paused()).isPresent();
+      boolean syncing = array.sync().isYielding();
       List<UUID> pools = syncing || load > 0 ? poolsOfVolume.apply(array.uuid()) : List.of();
       loads.put(array, new ArrayLoad(array.uuid(), pools, syncing, load));
     });

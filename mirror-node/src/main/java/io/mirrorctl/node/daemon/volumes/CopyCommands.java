@@ -89,10 +89,10 @@ public final class CopyCommands {
   private VolumeCopies.Cloned cloneSnapshot(
       VolumeCopy.Clone request, ControlServer.Listener client, boolean dryRun) throws IOException {
     return copies.cloneSnapshot(
-        requestOf(request.volume()), sourceOf(request.snapshot()), progressOf(client), dryRun);
+        requestOf(request.volume()), sourceOf(request.snapshot()), progressOf(client, env), dryRun);
   }
 
-  private VolumeCopies.Progress progressOf(ControlServer.Listener client) {
+  static VolumeCopies.Progress progressOf(ControlServer.Listener client, Env env) {
     return new VolumeCopies.Progress() {
       private long dueMillis = env.millis();
 
@@ -115,8 +115,8 @@ public final class CopyCommands {
     }
     List<SnapshotChecker.Result> results =
         request.name().isPresent()
-            ? checker.checkOne(request.array(), request.name().get(), progressOf(client))
-            : checker.checkAll(request.array(), progressOf(client));
+            ? checker.checkOne(request.array(), request.name().get(), progressOf(client, env))
+            : checker.checkAll(request.array(), progressOf(client, env));
     return results.stream().map(SnapshotDetails::checked).toList();
   }
 

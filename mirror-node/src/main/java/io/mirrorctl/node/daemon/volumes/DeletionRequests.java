@@ -33,6 +33,8 @@ record DeletionRequests(Lockspace.Node node) {
   /** Follows the random part of the ID of a rollback's request. */
   private static final String ROLLBACK_MARK = ".rollback";
 
+  private static final String DEMOTION_MARK = ".demotion";
+
   /**
    * A request to report the clients of a volume.
    *
@@ -50,7 +52,13 @@ record DeletionRequests(Lockspace.Node node) {
 
   /** Returns a request that has not been published yet. */
   Request newRequest(String volume, UUID uuid, Purpose purpose, boolean bars) {
-    String suffix = (purpose == Purpose.ROLLBACK ? ROLLBACK_MARK : "") + (bars ? "" : QUERY_SUFFIX);
+    String suffix =
+        switch (purpose) {
+              case DELETION -> "";
+              case ROLLBACK -> ROLLBACK_MARK;
+              case DEMOTION -> DEMOTION_MARK;
+            }
+            + (bars ? "" : QUERY_SUFFIX);
     return new Request(ownPrefix() + node.env().randomUuid() + suffix, volume, uuid, purpose, bars);
   }
 
@@ -103,7 +111,10 @@ record DeletionRequests(Lockspace.Node node) {
   private static Optional<Request> decode(String id, String text) {
     int space = text.indexOf(' ');
     String name = text.substring(space + 1);
-    Purpose purpose = id.contains(ROLLBACK_MARK) ? Purpose.ROLLBACK : Purpose.DELETION;
+    Purpose purpose =
+        id.contains(ROLLBACK_MARK)
+            ? Purpose.ROLLBACK
+            : id.contains(DEMOTION_MARK) ? Purpose.DEMOTION : Purpose.DELETION;
     boolean bars = !id.endsWith(QUERY_SUFFIX);
     try {
       return Optional.of(

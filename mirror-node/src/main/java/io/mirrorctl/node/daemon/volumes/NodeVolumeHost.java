@@ -7,9 +7,11 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.SearchTime;
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.env.ClusterFeature;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.Pool;
+import io.mirrorctl.core.resync.SyncThread;
 import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.cluster.ClusterMembership;
@@ -19,6 +21,7 @@ import io.mirrorctl.node.daemon.disks.OpenDiskSet;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
 import io.mirrorctl.node.daemon.pools.PoolCatalog;
 import io.mirrorctl.volume.state.KnownPool;
+import io.mirrorctl.volume.state.ReplicaLink;
 import io.mirrorctl.volume.state.RunningVolume;
 import io.mirrorctl.volume.state.VolumeFile;
 import io.mirrorctl.volume.state.VolumeHost;
@@ -40,6 +43,7 @@ final class NodeVolumeHost implements VolumeHost {
   private final RunningArrayRegistry arrays;
   private final RememberedArrays remembered;
   private final CoordinatorElection election = new CoordinatorElection();
+  private final SourceConnector sources;
   private final Env env;
 
   /** The latest incarnation that this host has seen. */
@@ -55,6 +59,7 @@ final class NodeVolumeHost implements VolumeHost {
     this.pools = pools;
     this.arrays = arrays;
     this.remembered = remembered;
+    this.sources = new SourceConnector(env);
     this.env = env;
   }
 
@@ -115,6 +120,11 @@ final class NodeVolumeHost implements VolumeHost {
   @Override
   public boolean isReplaced(UUID pool) {
     return pools.isReplaced(pool);
+  }
+
+  @Override
+  public List<String> earlierNodes() throws IOException {
+    return pools.earlierNodes(ClusterFeature.BUILDS);
   }
 
   @Override
@@ -195,6 +205,11 @@ final class NodeVolumeHost implements VolumeHost {
     }
   }
 
+  @Override
+  public ReplicaLink connect(String grant) throws IOException {
+    return sources.connect(grant);
+  }
+
   private ClusterArrayEraser eraser() throws IOException {
     return new ClusterArrayEraser(membership.orElseThrow().node().lockspaceContext());
   }
@@ -209,6 +224,11 @@ final class NodeVolumeHost implements VolumeHost {
     @Override
     public MirrorArray array() {
       return array.mirror();
+    }
+
+    @Override
+    public SyncThread sync() {
+      return array.sync();
     }
 
     @Override

@@ -2,8 +2,11 @@ package io.mirrorctl.node.daemon.volumes;
 
 import io.mirrorctl.cluster.reconcile.DesiredArray;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.ReplicaService;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.ReplicaStatus;
+import io.mirrorctl.node.daemon.SnapshotCopying;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.SnapshotSchedule;
 import io.mirrorctl.node.daemon.arrays.AutomaticReAddStarter;
@@ -12,6 +15,7 @@ import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
 import io.mirrorctl.node.daemon.arrays.VolumeDisks;
 import io.mirrorctl.node.daemon.disks.PoolFileNames;
 import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.inventory.ClientRegistry;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
 import io.mirrorctl.node.daemon.inventory.VolumeRecordStore;
 import io.mirrorctl.node.daemon.pools.PoolCatalog;
@@ -124,9 +128,11 @@ public final class NodeVolumes implements Closeable {
       VolumeReport volumes,
       List<SnapshotDetail> snapshots,
       List<SnapshotSchedule> schedules,
-      List<RollbackAdvice> rollbacks) {
+      List<SnapshotCopying> copying,
+      List<RollbackAdvice> rollbacks,
+      List<ReplicaStatus> replicas) {
     public static final Report EMPTY =
-        new Report(VolumeReport.EMPTY, List.of(), List.of(), List.of());
+        new Report(VolumeReport.EMPTY, List.of(), List.of(), List.of(), List.of(), List.of());
   }
 
   /** Returns what this node knows, without any I/O. */
@@ -136,7 +142,9 @@ public final class NodeVolumes implements Closeable {
         volumes.report(),
         new SnapshotDetails(pools).of(snapshots),
         volumes.schedules().list(snapshots).stream().map(SnapshotDetails::schedule).toList(),
-        volumes.rollbacks().advice());
+        volumes.snapshots().copyWork(snapshots).stream().map(SnapshotDetails::copying).toList(),
+        volumes.rollbacks().advice(),
+        volumes.replicas().report(snapshots).stream().map(ReplicaCommands::status).toList());
   }
 
   /** Returns the pools of a volume without any I/O, or nothing if the array is not a volume. */
@@ -158,6 +166,7 @@ public final class NodeVolumes implements Closeable {
     return new SnapshotCommands(
         volumes.snapshots(),
         volumes.schedules(),
+        volumes.replicas(),
         pools,
         deleter()::isArrayOnDisks,
         starter(),
@@ -167,6 +176,23 @@ public final class NodeVolumes implements Closeable {
   /** Returns the handler of rollbacks, which prefers the snapshots' copies on the given host. */
   public RollbackCommands rollbackCommands(String localHost, EventFeed events) {
     return new RollbackCommands(volumes, starter(), guard, users, arrays, localHost, events, env);
+  }
+
+  /** Returns the handler of the requests about replicas. */
+  public ReplicaCommands replicaCommands(
+      ClientRegistry clients, String localHost, EventFeed events) {
+    return new ReplicaCommands(
+        starter(),
+        new ClientExclusion(guard, users, VolumeUsers.Purpose.DEMOTION),
+        clients,
+        host.cluster().orElse(localHost),
+        events);
+  }
+
+  /** Returns the service for replicas, which prefers the snapshots' copies on the given host. */
+  public ReplicaService replicaService(String localHost) {
+    return (array, request, batches) ->
+        volumes.replicas().serve(array, request, localHost, batches::accept);
   }
 
   private VolumeDeletion deleter() {

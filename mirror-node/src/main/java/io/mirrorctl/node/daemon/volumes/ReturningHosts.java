@@ -55,7 +55,7 @@ record ReturningHosts(String volume, Claim claim, List<String> sharers, Failover
         isIncomplete
             ? "run mirrorctl rollback %s --accept-incomplete --force, and then ".formatted(volume)
             : "";
-    return "it is attached on %2$s; run the rollback there, or first run mirrorctl detach %1$s there; if %2$s is lost, %3$sattach the volume on another host without mounting it, and detach it again"
+    return "it is attached on %2$s; run the command there, or first run mirrorctl detach %1$s there; if %2$s is lost, %3$sattach the volume on another host without mounting it, and detach it again"
         .formatted(volume, claim.holder().name(), preparation);
   }
 }

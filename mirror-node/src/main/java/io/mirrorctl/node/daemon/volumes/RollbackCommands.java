@@ -22,7 +22,6 @@ import io.mirrorctl.volume.restore.VolumeCopies;
 import io.mirrorctl.volume.state.RollbackAdvice;
 import io.mirrorctl.volume.state.RollbackRecord;
 import io.mirrorctl.volume.state.VolumeRecord;
-import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.List;
@@ -40,7 +39,7 @@ public final class RollbackCommands {
 
   private final Volumes volumes;
   private final VolumeStarter starter;
-  private final VolumeUseGuard guard;
+  private final ClientExclusion exclusion;
   private final VolumeUsers users;
   private final RunningArrayRegistry arrays;
   private final String host;
@@ -58,7 +57,7 @@ public final class RollbackCommands {
       Env env) {
     this.volumes = volumes;
     this.starter = starter;
-    this.guard = guard;
+    this.exclusion = new ClientExclusion(guard, users, Purpose.ROLLBACK);
     this.users = users;
     this.arrays = arrays;
     this.host = host;
@@ -91,11 +90,9 @@ public final class RollbackCommands {
     Rollbacks.Plan plan =
         volumes.rollbacks().plan(awaitSource(request.snapshot()), request.noUndo());
     SnapshotDescription target = plan.target();
-    guard.checkUnused(
-        request.snapshot().volume(), target.array(), Purpose.ROLLBACK, request.detaching());
-    if (!request.initiatorsStopped()) {
-      checkInitiators(request.snapshot().volume(), target.array());
-    }
+    UUID array = starter.ready(request.snapshot().volume()).uuid();
+    exclusion.check(
+        request.snapshot().volume(), array, request.detaching(), request.initiatorsStopped());
     return new VolumeRollback.Plan(
         target.id().label(),
         target.id().uuid(),
@@ -104,7 +101,7 @@ public final class RollbackCommands {
         target.sizeBytes(),
         plan.incomplete(),
         plan.takesUndo(),
-        users.describeLun(target.array()).stream().toList());
+        users.describeLun(array).stream().toList());
   }
 
   private VolumeRollback.Result run(VolumeRollback.Run request, ControlServer.Listener client)
@@ -116,7 +113,7 @@ public final class RollbackCommands {
             .run(
                 awaitSource(request.snapshot()),
                 request.noUndo(),
-                (volume, array) -> hold(volume, array, request.initiatorsStopped()),
+                (volume, array) -> exclusion.hold(volume, array, request.initiatorsStopped()),
                 new Reporter(client));
     RollbackRecord snapshots = result.snapshots();
     List<String> faults = result.faults().stream().map(CopyFault::describe).toList();
@@ -133,43 +130,6 @@ public final class RollbackCommands {
         result.undoMillis(),
         env.millis() - start - result.undoMillis(),
         faults);
-  }
-
-  private Closeable hold(String volume, UUID array, boolean initiatorsStopped)
-      throws IOException, InterruptedException {
-    Closeable held = guard.hold(volume, array, Purpose.ROLLBACK);
-    try {
-      if (!initiatorsStopped) {
-        checkInitiators(volume, array);
-      }
-      return held;
-    } catch (IOException | RuntimeException e) {
-      held.close();
-      throw e;
-    }
-  }
-
-  private void checkInitiators(String volume, UUID array) throws IOException {
-    String because;
-    try {
-      List<String> initiators = users.findReturningInitiators(array);
-      if (initiators.isEmpty()) {
-        return;
-      }
-      because =
-          "the latest iSCSI session of %s ended without a logout"
-              .formatted(String.join(", ", initiators));
-    } catch (IOException e) {
-      because =
-          "it is unknown whether its iSCSI initiators have logged out (%s)"
-              .formatted(e.getMessage());
-    }
-    throw ArrayException.refused(
-            ("%s cannot be rolled back, because %s. An initiator that returns would corrupt the"
-                    + " volume with its cached data. Let it reconnect, unmount the disk and log out;"
-                    + " if its host has been shut down or restarted since, use --initiators-stopped")
-                .formatted(volume, because))
-        .offering(ArrayException.Option.INITIATORS_STOPPED);
   }
 
   /** Waits for the volume, because the node may have only just started. */
@@ -222,7 +182,8 @@ public final class RollbackCommands {
     return new VolumeRollback.Status(
         array.mirror().incomplete().isSet(),
         advice.map(RollbackAdvice::target),
-        advice.flatMap(RollbackAdvice::undo));
+        advice.flatMap(RollbackAdvice::undo),
+        array.mirror().incomplete().isDemoted());
   }
 
   private void publish(String volume, String message) {

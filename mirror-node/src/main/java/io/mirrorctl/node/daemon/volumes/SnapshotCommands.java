@@ -8,6 +8,7 @@ import io.mirrorctl.node.daemon.SnapshotChange;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.SnapshotSchedule;
 import io.mirrorctl.node.daemon.pools.PoolCatalog;
+import io.mirrorctl.volume.replica.Replicas;
 import io.mirrorctl.volume.snapshot.SnapshotSchedules;
 import io.mirrorctl.volume.snapshot.Snapshots;
 import io.mirrorctl.volume.state.SnapshotInfo;
@@ -16,6 +17,7 @@ import io.mirrorctl.volume.state.SnapshotRecord;
 import io.mirrorctl.volume.state.WorkState;
 import java.io.IOException;
 import java.util.List;
+import java.util.Optional;
 import java.util.function.Predicate;
 
 /**
@@ -27,6 +29,7 @@ public final class SnapshotCommands {
 
   private final Snapshots snapshots;
   private final SnapshotSchedules schedules;
+  private final Replicas replicas;
   private final PoolCatalog pools;
   private final Predicate<String> isArrayOnDisks;
   private final VolumeStarter starter;
@@ -35,6 +38,7 @@ public final class SnapshotCommands {
   SnapshotCommands(
       Snapshots snapshots,
       SnapshotSchedules schedules,
+      Replicas replicas,
       PoolCatalog pools,
       Predicate<String> isArrayOnDisks,
       VolumeStarter starter,
@@ -42,6 +46,7 @@ public final class SnapshotCommands {
     this.starter = starter;
     this.snapshots = snapshots;
     this.schedules = schedules;
+    this.replicas = replicas;
     this.pools = pools;
     this.isArrayOnDisks = isArrayOnDisks;
     this.events = events;
@@ -105,6 +110,18 @@ public final class SnapshotCommands {
   private SnapshotChange.Scheduled schedule(SnapshotChange.Schedule request, boolean dryRun)
       throws IOException {
     checkIsVolume(request.array());
+    Optional<List<SnapshotRecord>> ofReplica =
+        replicas.keep(request.array(), SnapshotPolicy.parse(request.keep()), dryRun);
+    if (ofReplica.isPresent()) {
+      return new SnapshotChange.Scheduled(
+          new SnapshotSchedule(
+              request.array(),
+              Optional.of(request.keep()),
+              SnapshotSchedule.ACTIVE,
+              Optional.empty(),
+              Optional.empty()),
+          ofReplica.get().stream().map(SnapshotRecord::label).toList());
+    }
     SnapshotSchedules.Change change =
         schedules.set(request.array(), SnapshotPolicy.parse(request.keep()), dryRun);
     return new SnapshotChange.Scheduled(

@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon.volumes;
 
 import io.mirrorctl.core.copy.CopyFault;
 import io.mirrorctl.node.daemon.CheckedSnapshot;
+import io.mirrorctl.node.daemon.SnapshotCopying;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.SnapshotDetail.Copy;
 import io.mirrorctl.node.daemon.SnapshotSchedule;
@@ -9,6 +10,7 @@ import io.mirrorctl.node.daemon.pools.PoolCatalog;
 import io.mirrorctl.node.daemon.pools.PoolView;
 import io.mirrorctl.volume.restore.SnapshotChecker;
 import io.mirrorctl.volume.snapshot.SnapshotSchedules;
+import io.mirrorctl.volume.state.CopyWork;
 import io.mirrorctl.volume.state.SnapshotInfo;
 import io.mirrorctl.volume.state.SnapshotPolicy;
 import io.mirrorctl.volume.state.SnapshotRecord;
@@ -73,6 +75,11 @@ final class SnapshotDetails {
             .orElse(SnapshotSchedule.LOST),
         status.due().map(time -> time.truncatedTo(ChronoUnit.SECONDS)),
         status.failure());
+  }
+
+  static SnapshotCopying copying(CopyWork work) {
+    return new SnapshotCopying(
+        work.volume(), work.lacking(), work.leaving(), work.state(), work.blocked());
   }
 
   private static String stateOfFinished(List<Copy> copies) {

@@ -121,7 +121,7 @@ final class VolumeUseGuard {
       Optional<String> reservation =
           switch (purpose) {
             case DELETION -> users.findReservation(volume, uuid, node);
-            case ROLLBACK -> users.findReturningHost(volume, uuid, node, detaching);
+            case ROLLBACK, DEMOTION -> users.findReturningHost(volume, uuid, node, detaching);
           };
       refuseIfUsed(request, reservation.orElse(""));
       return () -> {
@@ -162,7 +162,8 @@ final class VolumeUseGuard {
     Optional<String> user =
         switch (request.purpose()) {
           case DELETION -> users.find(request.volume(), request.uuid());
-          case ROLLBACK -> users.findConnected(request.volume(), request.uuid(), request.bars());
+          case ROLLBACK, DEMOTION ->
+              users.findConnected(request.volume(), request.uuid(), request.bars());
         };
     return user.orElse("");
   }

@@ -44,18 +44,25 @@ public final class VolumeUsers {
   /** The reason why a volume must have no users. */
   enum Purpose {
     DELETION,
-    ROLLBACK;
+    ROLLBACK,
+    DEMOTION;
 
     String participle() {
-      return this == DELETION ? "deleted" : "rolled back";
+      return switch (this) {
+        case DELETION -> "deleted";
+        case ROLLBACK -> "rolled back";
+        case DEMOTION -> "demoted";
+      };
     }
 
     /** Returns the error message for a new client. */
     String refusal(String volume) {
       return volume
-          + (this == DELETION
-              ? " is being deleted; if the deletion is refused, try again"
-              : " is being rolled back; try again when that has finished");
+          + switch (this) {
+            case DELETION -> " is being deleted; if the deletion is refused, try again";
+            case ROLLBACK -> " is being rolled back; try again when that has finished";
+            case DEMOTION -> " is being demoted; use it at the other site";
+          };
     }
   }
 

@@ -108,6 +108,14 @@ class PeerAddedDiskLocatorTest {
   }
 
   @Test
+  void aDiskThatIsFoundAtOnceCausesNoWarning() throws Exception {
+    try (EventFeed.Subscription subscription = events.subscribe()) {
+      assertThat(find(locator(), disk)).isInstanceOf(PeerAddedDiskFinder.Found.class);
+      assertThat(subscription.next(0)).isEmpty();
+    }
+  }
+
+  @Test
   void aDiskIsFoundUnderAnotherNameAmongThoseTheNodeScans() throws IOException {
     assertThat(find(locator(directory.resolve("*.img")), "/dev/elsewhere"))
         .isInstanceOf(PeerAddedDiskFinder.Found.class);

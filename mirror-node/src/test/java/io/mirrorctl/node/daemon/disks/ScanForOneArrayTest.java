@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon.disks;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatIOException;
 
 import io.mirrorctl.cluster.reconcile.DesiredArray;
 import io.mirrorctl.core.array.NewFiles;
@@ -9,6 +10,8 @@ import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.pool.FileOpeningException;
+import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -131,5 +134,38 @@ class ScanForOneArrayTest {
     assertThat(Await.completesWithin(search, LONG)).isFalse();
     respond();
     assertThat(search.get()).containsExactly(path("a"), path("hung"));
+  }
+
+  @Test
+  void aMemberThatItsPoolIsStillOpeningIsNotMissing() throws Exception {
+    UUID array = create("a", "b");
+    OpenDiskSet.Opener opener =
+        disk -> {
+          if (disk.equals(path("b")) && !responds.isDone()) {
+            throw new FileOpeningException(disk);
+          }
+          return DiskOpener.DEFAULT.open(disk, new DeviceAccess.ReadOnly());
+        };
+    var scanner = new MemberDiskScanner(List.of(), opener, Duration.ofDays(1), Env.system());
+    var catalog =
+        new DiskCatalog(scanner, List.of(), new LastKnownDisks(Optional.empty()), List::of);
+    List<String> disks = List.of(path("a"), path("b"));
+    var volume =
+        new DesiredArray(
+            "vol",
+            DesiredArray.Source.VOLUME,
+            Optional.of(array),
+            disks,
+            new DesiredArray.Settings(false, false));
+    var degraded = new NodeRequest.Assemble("vol", disks, true, false, false, false);
+
+    assertThatIOException()
+        .isThrownBy(() -> new DesiredArrayDiskFinder(catalog).findListed(volume))
+        .withMessageContaining(FileOpeningException.REASON);
+    assertThatIOException()
+        .isThrownBy(() -> catalog.selectDisks(degraded, Optional.of(array), Set.of()))
+        .withMessageContaining(FileOpeningException.REASON);
+    respond();
+    assertThat(new DesiredArrayDiskFinder(catalog).findListed(volume)).isEqualTo(disks);
   }
 }

@@ -73,6 +73,8 @@ class EventNamesTest {
     for (EventKind kind :
         List.of(
             EventKind.ROLLED_BACK,
+            EventKind.PROMOTED,
+            EventKind.DEMOTED,
             EventKind.SNAPSHOT_CREATED,
             EventKind.SNAPSHOT_DELETED,
             EventKind.SNAPSHOT_FAILED)) {

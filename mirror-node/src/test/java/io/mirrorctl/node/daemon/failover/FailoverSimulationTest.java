@@ -316,6 +316,7 @@ class FailoverSimulationTest {
       world.others(holder).forEach(SimulatedCandidate::boot);
       world.run(ofSeconds(30));
       world.cluster.pools().forEach(SimulatedPool::heal);
+      var _ = world.cluster.nodeRunning("vol");
       world.run(ofSeconds(2));
       holder.boot();
       world.awaitCalm(ofSeconds(30));

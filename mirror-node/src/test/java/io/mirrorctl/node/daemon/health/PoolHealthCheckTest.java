@@ -17,6 +17,7 @@ import io.mirrorctl.node.daemon.PoolOverview.Volume;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.SnapshotDetail;
+import io.mirrorctl.node.daemon.SnapshotSchedule;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
@@ -89,6 +90,11 @@ class PoolHealthCheckTest {
 
   /** Checks one volume whose snapshots have added the given amounts. */
   private static List<ProblemCode> spaceProblems(Space space, long next, long... added) {
+    return spaceProblems(List.of(), space, next, added);
+  }
+
+  private static List<ProblemCode> spaceProblems(
+      List<SnapshotSchedule> schedules, Space space, long next, long... added) {
     var pool = new Pool("h1:a", new UUID(0, 1), Optional.of(space), Optional.empty(), false, false);
     var volume =
         new Volume(
@@ -114,7 +120,8 @@ class PoolHealthCheckTest {
               true,
               List.of(copy)));
     }
-    var overview = new PoolOverview(List.of(pool), List.of(volume), List.of(), snapshots);
+    var overview =
+        new PoolOverview(List.of(pool), List.of(volume), List.of(), snapshots, schedules);
     return new PoolHealthCheck(overview, Set.of())
         .apply(List.of()).stream().map(one -> one.key().code()).toList();
   }
@@ -127,6 +134,21 @@ class PoolHealthCheckTest {
     assertThat(spaceProblems(space, 11, 30)).containsExactly(ProblemCode.SNAPSHOT_SPACE);
     assertThat(spaceProblems(space, 0, 20, 11)).containsExactly(ProblemCode.SNAPSHOT_SPACE);
     assertThat(spaceProblems(space, 0, 20, 11, 2)).isEmpty();
+  }
+
+  @Test
+  void theFirstSnapshotOfAScheduleIsAnnouncedIfItWouldNotFit() {
+    var space = new Space(100, 50, 80, 90);
+    var schedule =
+        new SnapshotSchedule(
+            "v",
+            Optional.of("daily=1"),
+            SnapshotSchedule.ACTIVE,
+            Optional.of(Instant.EPOCH),
+            Optional.empty());
+    assertThat(spaceProblems(List.of(schedule), space, 10)).isEmpty();
+    assertThat(spaceProblems(List.of(schedule), space, 11))
+        .containsExactly(ProblemCode.SNAPSHOT_SPACE);
   }
 
   @Test

@@ -36,7 +36,9 @@ class RollbackHealthCheckTest {
                         List.of()))
                 .toList(),
             List.of(),
-            List.of(new RollbackAdvice(ARRAY, "db@monday", Optional.of("db@undo"), running)));
+            List.of(),
+            List.of(new RollbackAdvice(ARRAY, "db@monday", Optional.of("db@undo"), running)),
+            List.of());
     return RollbackHealthCheck.of("db", ARRAY, report).toProblem("n", Instant.EPOCH, false);
   }
 

@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import com.google.common.base.Ticker;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
 
 class InFlightRequestsTest {
@@ -63,5 +64,23 @@ class InFlightRequestsTest {
     assertThat(inFlight.oldest())
         .hasValueSatisfying(oldest -> assertThat(oldest.minAgeMillis()).isBetween(1000L, 2000L));
     inFlight.end(next);
+  }
+
+  @Test
+  void aLongQueueIsStalledOnlyWhenItStopsAdvancing() {
+    int[] queue = IntStream.range(0, 30).map(_ -> inFlight.begin()).toArray();
+    for (int i = 1; i < queue.length; i++) {
+      advanceSeconds(2);
+      assertThat(inFlight.stalledMillis()).isLessThanOrEqualTo(2000);
+      inFlight.end(queue[i]);
+    }
+    assertThat(inFlight.oldestMillis()).isGreaterThan(50_000);
+
+    for (int i = 0; i < 6; i++) {
+      int passing = inFlight.begin();
+      advanceSeconds(1);
+      inFlight.end(passing);
+    }
+    assertThat(inFlight.stalledMillis()).isEqualTo(5000);
   }
 }

@@ -22,6 +22,7 @@ import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.format.BitmapHeader;
 import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.DataFlags;
 import io.mirrorctl.core.format.MdLocklessBitmapDetector;
 import io.mirrorctl.core.format.RebuildResumePoint;
 import io.mirrorctl.core.format.RollbackDetectionCounter;
@@ -318,7 +319,7 @@ public final class AssembledArrayState {
         freshest.raidDisks(),
         freshest.size(),
         freshest.events(),
-        freshest.has(SuperblockFeature.INCOMPLETE));
+        DataFlags.of(freshest));
   }
 
   /**

@@ -559,6 +559,10 @@ public final class AbandonableDevice extends DelegatingBlockDevice {
 
   // ---- Methods used by the watchdog
 
+  boolean isSilentFor(long nanos) {
+    return detector.isSilentFor(nanos);
+  }
+
   boolean isBusy() {
     return detector.hasWaiters();
   }
@@ -585,8 +589,8 @@ public final class AbandonableDevice extends DelegatingBlockDevice {
    */
   Optional<String> timeoutReason(long timeoutNanos) {
     String dismissed = removalReason;
-    if (!detector.isUnresponsiveFor(dismissed == null ? timeoutNanos : REMOVAL_TIMEOUT_NANOS)
-        || isAbandoned()) {
+    boolean hasExpired = dismissed == null ? detector.isHungFor(timeoutNanos) : isStalled();
+    if (!hasExpired || isAbandoned()) {
       return Optional.empty();
     }
     String cause =

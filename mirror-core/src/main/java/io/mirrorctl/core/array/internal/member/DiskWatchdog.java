@@ -6,6 +6,7 @@ import io.mirrorctl.core.block.DiskServerShutdownListener.Vote;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Timeouts;
 import java.time.Duration;
+import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.Future;
@@ -162,6 +163,13 @@ public final class DiskWatchdog {
     return closing || urgentWaiters.get() > 0
         ? Math.min(timeoutNanos, SHORT_TIMEOUT_NANOS)
         : timeoutNanos;
+  }
+
+  /** Returns whether callers are waiting for disks, none of which has been silent for too long. */
+  public boolean isWaitingForWorkingDisks() {
+    List<AbandonableDevice> awaited =
+        busyDevices.stream().filter(AbandonableDevice::isBusy).toList();
+    return !awaited.isEmpty() && awaited.stream().noneMatch(disk -> disk.isSilentFor(timeoutNanos));
   }
 
   /** Starts to monitor a device that has a request in flight. */

@@ -4,6 +4,7 @@ import static com.google.common.collect.ImmutableList.toImmutableList;
 
 import com.google.common.collect.ImmutableList;
 import java.util.Comparator;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -21,7 +22,8 @@ import java.util.function.Predicate;
  * which a caller is waiting for a request count towards that time. Reads and writes are tracked
  * separately, because a disk may serve reads but not writes. If the disk keeps completing other
  * requests, a single request is allowed to take up to {@link #OVERTAKEN_TIMEOUT_FACTOR} times the
- * timeout.
+ * timeout. There is no limit for a request that waits in an {@linkplain #isHungFor advancing
+ * queue}.
  *
  * <p>The detector reads no clock; time advances only through {@link #advanceTime}. A pause of this
  * process therefore does not count towards a timeout. A timeout that has been reset, for example by
@@ -74,6 +76,12 @@ final class HangDetector {
   private final AtomicLong silentNanos = new AtomicLong(NOT_STARTED);
 
   private final AtomicInteger[] awaited = {new AtomicInteger(), new AtomicInteger()};
+
+  /** The oldest awaited request at the last tick. Only {@link #advanceTime} accesses it. */
+  private Optional<TrackedRequest> head = Optional.empty();
+
+  /** The time since the disk last completed the oldest of its requests. */
+  private volatile long nanosSinceAdvance;
 
   private static int kind(TrackedRequest request) {
     return request.isMutation ? 1 : 0;
@@ -135,6 +143,11 @@ final class HangDetector {
     boolean _ =
         silentNanos.compareAndSet(silent, hasWaiters() ? advanceTimer(silent, nanos) : NOT_STARTED);
     inFlight.forEach(request -> request.ageNanos = advanceTimer(request.ageNanos, nanos));
+    nanosSinceAdvance = head.filter(inFlight::contains).isPresent() ? nanosSinceAdvance + nanos : 0;
+    head =
+        inFlight.stream()
+            .filter(request -> request.awaited.get())
+            .min(Comparator.comparingLong(request -> request.number));
   }
 
   private static long advanceTimer(long time, long nanos) {
@@ -155,6 +168,15 @@ final class HangDetector {
         || inFlight.stream()
             .anyMatch(request ->
                 request.awaited.get() && request.ageNanos / OVERTAKEN_TIMEOUT_FACTOR >= nanos);
+  }
+
+  /**
+   * Works like {@link #isUnresponsiveFor}, but returns false while the queue advances, which means
+   * that the disk has completed its oldest request within the given time. A request that is stuck
+   * becomes the oldest one eventually.
+   */
+  boolean isHungFor(long nanos) {
+    return nanosSinceAdvance >= nanos && isUnresponsiveFor(nanos);
   }
 
   /** Returns whether a caller is waiting and the disk has completed nothing for the given time. */

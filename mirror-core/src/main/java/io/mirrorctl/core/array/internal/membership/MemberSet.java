@@ -12,6 +12,7 @@ import io.mirrorctl.core.array.internal.member.MirrorLeg;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.DataFlags;
 import io.mirrorctl.core.format.Superblock;
 import java.util.List;
 import java.util.Optional;
@@ -34,7 +35,7 @@ public final class MemberSet {
   private final int raidDisks;
   private final long sizeSectors;
   private final long events;
-  private final boolean dataIncomplete;
+  private final DataFlags flags;
   private final ImmutableList<MirrorLeg> writable;
   private final ImmutableList<MirrorLeg> inSync;
   private final boolean complete;
@@ -44,12 +45,12 @@ public final class MemberSet {
       int raidDisks,
       long sizeSectors,
       long events,
-      boolean dataIncomplete) {
+      DataFlags flags) {
     this.legs = legs;
     this.raidDisks = raidDisks;
     this.sizeSectors = sizeSectors;
     this.events = events;
-    this.dataIncomplete = dataIncomplete;
+    this.flags = flags;
     this.writable = filter(MirrorLeg::receivesWrites);
     this.inSync = filter(MirrorLeg::isInSync);
     this.complete =
@@ -88,7 +89,11 @@ public final class MemberSet {
 
   /** Returns whether the superblocks of this event count have the incomplete flag of a rollback. */
   public boolean isDataIncomplete() {
-    return dataIncomplete;
+    return flags.incomplete();
+  }
+
+  public DataFlags flags() {
+    return flags;
   }
 
   /**
@@ -97,7 +102,7 @@ public final class MemberSet {
    * @param action the words that follow "cannot", such as "be resized"
    */
   public void checkDataComplete(String action) throws ArrayException {
-    if (dataIncomplete) {
+    if (flags.incomplete()) {
       throw ArrayException.refused(
           IncompleteArrayException.describe(superblock().arrayName(), action));
     }
@@ -265,7 +270,7 @@ public final class MemberSet {
   }
 
   public MemberSet withLegs(ImmutableList<MirrorLeg> next) {
-    return new MemberSet(next, raidDisks, sizeSectors, events, dataIncomplete);
+    return new MemberSet(next, raidDisks, sizeSectors, events, flags);
   }
 
   /**
@@ -288,19 +293,27 @@ public final class MemberSet {
   }
 
   public MemberSet withEvents(long next) {
-    return new MemberSet(legs, raidDisks, sizeSectors, next, dataIncomplete);
+    return new MemberSet(legs, raidDisks, sizeSectors, next, flags);
   }
 
   public MemberSet withDataIncomplete(boolean next) {
+    return withFlags(new DataFlags(next, flags.demoted()));
+  }
+
+  public MemberSet withDemoted(boolean next) {
+    return withFlags(new DataFlags(flags.incomplete(), next));
+  }
+
+  private MemberSet withFlags(DataFlags next) {
     return new MemberSet(legs, raidDisks, sizeSectors, events, next);
   }
 
   public MemberSet withRaidDisks(int next) {
-    return new MemberSet(legs, next, sizeSectors, events, dataIncomplete);
+    return new MemberSet(legs, next, sizeSectors, events, flags);
   }
 
   public MemberSet withSize(long nextSectors) {
-    return new MemberSet(legs, raidDisks, nextSectors, events, dataIncomplete);
+    return new MemberSet(legs, raidDisks, nextSectors, events, flags);
   }
 
   /** Returns the list of in-sync members, in the format that the cluster stores. */

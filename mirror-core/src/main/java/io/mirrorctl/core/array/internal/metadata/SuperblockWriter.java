@@ -18,6 +18,7 @@ import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.BadBlockLogLayout;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.core.format.DataFlags;
 import io.mirrorctl.core.format.RebuildResumePoint;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockCodec;
@@ -246,7 +247,7 @@ public final class SuperblockWriter {
             newest.raidDisks(),
             newest.size(),
             newest.events(),
-            newest.has(SuperblockFeature.INCOMPLETE));
+            DataFlags.of(newest));
     long leaving = stillLeaving(newest, set);
     return ParallelMemberIo.run(
         behind.stream()
@@ -313,13 +314,10 @@ public final class SuperblockWriter {
             .devRoles(newest.settled().devRoles())
             .without(SuperblockFeature.RECOVERY_BITMAP)
             .without(SuperblockFeature.REPLACEMENT)
-            .without(SuperblockFeature.INCOMPLETE)
             .with(SuperblockFeature.RECOVERY_OFFSET)
             .recoveryOffset(0);
     // With the newest event count, this superblock may be the one that decides at the next start.
-    if (newest.has(SuperblockFeature.INCOMPLETE)) {
-      next.with(SuperblockFeature.INCOMPLETE);
-    }
+    DataFlags.of(newest).applyTo(next);
     if (state.replacement()) {
       next.with(SuperblockFeature.REPLACEMENT);
     } else if (state.byBitmap()) {
@@ -458,9 +456,7 @@ public final class SuperblockWriter {
     if (kind == BitmapKind.CLUSTERED) {
       next.with(SuperblockFeature.CLUSTERED);
     }
-    if (set.isDataIncomplete()) {
-      next.with(SuperblockFeature.INCOMPLETE);
-    }
+    set.flags().applyTo(next);
     if (!leg.member().badBlocks().isEmpty()) {
       next.with(SuperblockFeature.BAD_BLOCKS);
     }

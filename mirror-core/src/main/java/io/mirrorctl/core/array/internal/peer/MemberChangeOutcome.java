@@ -12,9 +12,9 @@ import io.mirrorctl.core.array.internal.member.ParallelMemberIo;
 import io.mirrorctl.core.array.internal.membership.IdleDiskWaitLimiter;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.DataFlags;
 import io.mirrorctl.core.format.RebuildResumePoint;
 import io.mirrorctl.core.format.Superblock;
-import io.mirrorctl.core.format.SuperblockFeature;
 import io.mirrorctl.core.readd.DiskFailureCause;
 import java.io.IOException;
 import java.util.ArrayList;
@@ -282,11 +282,7 @@ final class MemberChangeOutcome {
       throw ArrayException.failed("this node cannot reach any in-sync member");
     }
     return new MemberSet(
-        all,
-        freshest.raidDisks(),
-        freshest.size(),
-        events,
-        freshest.has(SuperblockFeature.INCOMPLETE));
+        all, freshest.raidDisks(), freshest.size(), events, DataFlags.of(freshest));
   }
 
   /**

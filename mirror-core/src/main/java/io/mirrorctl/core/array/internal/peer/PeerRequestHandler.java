@@ -275,6 +275,11 @@ public final class PeerRequestHandler implements ArrayControl {
   }
 
   @Override
+  public boolean isWaitingForWorkingDisks() {
+    return watchdog.isWaitingForWorkingDisks();
+  }
+
+  @Override
   public Set<Integer> silentSuspects() {
     return members.current().writable().stream()
         .map(leg -> leg.member().devNumber())

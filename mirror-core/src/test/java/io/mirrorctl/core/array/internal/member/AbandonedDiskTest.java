@@ -150,4 +150,21 @@ class AbandonedDiskTest {
     assertThat(disk.count(SimOperation.Kind.WRITE)).isZero();
     assertThat(outcomes).hasSize(1);
   }
+
+  @Test
+  void anAwaitedDiskCountsAsWorkingUntilItHasBeenSilentForItsTimeout() {
+    Env env = Env.system();
+    var watchdog = new DiskWatchdog(Duration.ofHours(1), false, env);
+    watchdog.setTimeoutHandler((_, _) -> {});
+    var device = new AbandonableDevice(disk, watchdog, env);
+    assertThat(watchdog.isWaitingForWorkingDisks()).isFalse();
+
+    submitWrite(device);
+    assertThat(watchdog.isWaitingForWorkingDisks()).isTrue();
+    while (watchdog.isWaitingForWorkingDisks()) {
+      device.advanceTime(Duration.ofHours(1).toNanos());
+    }
+    assertThat(device.isBusy()).isTrue();
+    finish(device);
+  }
 }

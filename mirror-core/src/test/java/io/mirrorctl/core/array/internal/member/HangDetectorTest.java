@@ -113,4 +113,36 @@ class HangDetectorTest {
     writer.join();
     assertThat(falseAlarms).isZero();
   }
+
+  @Test
+  void aWriteBehindALongQueueOfReadsIsHungOnlyAfterTheQueueHasStopped() {
+    var reads = new ArrayDeque<HangDetector.TrackedRequest>();
+    for (int i = 0; i < 10 * LIMIT; i++) {
+      reads.add(send(false));
+    }
+    send(true);
+    while (!reads.isEmpty()) {
+      detector.advanceTime(1);
+      assertThat(detector.isHungFor(LIMIT)).isFalse();
+      boolean _ = detector.recordCompletion(reads.remove());
+    }
+
+    for (int i = 0; i <= LIMIT; i++) {
+      assertThat(detector.isHungFor(LIMIT)).isFalse();
+      detector.advanceTime(1);
+      boolean _ = detector.recordCompletion(send(false));
+    }
+    assertThat(detector.isHungFor(LIMIT)).isTrue();
+  }
+
+  @Test
+  void abandoningTheOldestRequestDoesNotAdvanceTheQueue() {
+    HangDetector.TrackedRequest read = send(false);
+    send(true);
+    detector.advanceTime(1);
+    detector.advanceTime(LIMIT - 1);
+    boolean _ = detector.markAbandoned(read);
+    detector.advanceTime(1);
+    assertThat(detector.isHungFor(LIMIT)).isTrue();
+  }
 }

@@ -20,6 +20,7 @@ import io.mirrorctl.core.array.internal.metadata.SuperblockWriter;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.DataFlags;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockCodec;
@@ -182,7 +183,7 @@ class InterruptedMemberChangeTest {
     long events = all.events() + 1;
     var next =
         new MemberSet(
-            ImmutableList.copyOf(legs), all.raidDisks(), all.sizeSectors(), events, false);
+            ImmutableList.copyOf(legs), all.raidDisks(), all.sizeSectors(), events, DataFlags.NONE);
     Member updatedMember = legs.get(1).member();
     updatedMember.superblock(updatedMember.superblock().toBuilder().events(events).build());
     var superblocks =

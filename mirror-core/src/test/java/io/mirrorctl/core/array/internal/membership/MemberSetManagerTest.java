@@ -18,6 +18,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.BitmapGeometry;
+import io.mirrorctl.core.format.DataFlags;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.simulation.SimDisk;
 import java.io.IOException;
@@ -69,7 +70,7 @@ public class MemberSetManagerTest {
         2,
         1000,
         10,
-        false);
+        DataFlags.NONE);
   }
 
   private static Member member(int number) {

@@ -11,6 +11,7 @@ import io.mirrorctl.core.array.internal.membership.UnrecordedMemberFailures.Fail
 import io.mirrorctl.core.array.internal.membership.UnrecordedMemberFailures.Verdict;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.DataFlags;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.simulation.SimDisk;
 import java.util.Set;
@@ -32,7 +33,7 @@ class UnrecordedMemberFailuresTest {
           2,
           1000,
           10,
-          false);
+          DataFlags.NONE);
   private final UnrecordedMemberFailures failures = new UnrecordedMemberFailures();
 
   private static Member member(int number) {

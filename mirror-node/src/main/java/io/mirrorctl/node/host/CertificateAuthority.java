@@ -1,10 +1,9 @@
-package io.mirrorctl.cli.setup;
+package io.mirrorctl.node.host;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static java.util.stream.Collectors.joining;
 
 import com.google.common.hash.Hashing;
-import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.env.Env;
 import java.io.ByteArrayInputStream;
 import java.io.IOException;
@@ -88,14 +87,6 @@ public record CertificateAuthority(String keyStore) {
   }
 
   /**
-   * Returns a new private key and its certificate in PEM format. The certificate includes the
-   * host's earlier addresses, because clients verify it against the address in their URL.
-   */
-  String issue(ClusterHost host) throws IOException {
-    return issue(host.name(), List.of(host.name()), host.allAddresses());
-  }
-
-  /**
    * Returns a new private key, followed by its certificate, in PEM format.
    *
    * @param name the common name. Like the other arguments, it must have been validated
@@ -119,7 +110,7 @@ public record CertificateAuthority(String keyStore) {
   }
 
   /** Returns whether this CA has issued {@code identity} for the same names as {@code model}. */
-  boolean hasIssuedEquivalent(String identity, String model) throws IOException {
+  public boolean hasIssuedEquivalent(String identity, String model) throws IOException {
     try {
       X509Certificate certificate = certificateIn(identity);
       certificate.verify(entry(keyStore, CA).getCertificate().getPublicKey());
@@ -147,7 +138,7 @@ public record CertificateAuthority(String keyStore) {
    *
    * @param identity a private key and its certificate in PEM format
    */
-  static String withPublicKey(String identity) throws IOException {
+  public static String withPublicKey(String identity) throws IOException {
     Matcher parts = IDENTITY.matcher(identity);
     if (!parts.matches()) {
       return identity;
@@ -175,7 +166,7 @@ public record CertificateAuthority(String keyStore) {
    * Derives a hexadecimal string from the CA's key for the given purpose. The result is the same on
    * all hosts and reveals nothing about the key.
    */
-  String derive(String purpose) {
+  public String derive(String purpose) {
     return Hashing.hmacSha256(keyStore.getBytes(UTF_8)).hashString(purpose, UTF_8).toString();
   }
 
@@ -204,7 +195,7 @@ public record CertificateAuthority(String keyStore) {
       Collections.addAll(command, "-startdate", "1970/01/02", "-validity", "73000");
       Collections.addAll(command, "-keystore", file.toString(), "-storepass", PASSWORD);
       Collections.addAll(command, options);
-      HostSystem.local().programs().run(command);
+      HostPrograms.LOCAL.run(command);
       return Base64.getEncoder().encodeToString(Files.readAllBytes(file));
     } finally {
       Files.deleteIfExists(file);
