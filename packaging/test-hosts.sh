@@ -74,6 +74,11 @@ install_system() {
   echo "$1" >"$work/$1/etc/hostname"
 }
 
+# A scenario can replace these three functions.
+attach_disk() { losetup "$@"; }
+prepare_host() { :; }
+end_scenario() { :; }
+
 create_host() {
   local host=$1 disk number=200
   install_system "$host"
@@ -88,12 +93,13 @@ create_host() {
     truncate -s "$disk_size" "$work/$host.$disk"
     while [[ -e /sys/block/loop$number/loop ]]; do ((++number)); done
     [[ -e /dev/loop$number ]] || mknod "/dev/loop$number" b 7 "$number"
-    losetup "/dev/loop$number" "$work/$host.$disk"
+    attach_disk "/dev/loop$number" "$work/$host.$disk"
     disk_loops+=("/dev/loop$number")
     echo "b /dev/$disk 0600 - - - 7:$number"
   done 9</dev/loop-control >"$work/$host/etc/tmpfiles.d/disks.conf"
   for number in {0..63}; do echo "b /dev/loop$number 0600 - - - 7:$number"; done >>"$work/$host/etc/tmpfiles.d/disks.conf"
   boot "$host"
+  prepare_host "$host"
 }
 
 boot() {
@@ -233,6 +239,7 @@ reconnect() {
 remove_hosts() {
   local status=$? host
   set +e
+  end_scenario
   for host in "${!supervisors[@]}"; do
     set_frozen "$host" 0
     ((status == 0)) || on "$host" "journalctl --no-pager -n 300 -u 'mirrorctl*' -u data.mount -u writer ${logged_units[*]/#/-u }" >&2
