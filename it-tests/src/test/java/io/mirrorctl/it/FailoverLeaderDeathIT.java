@@ -18,6 +18,7 @@ import io.mirrorctl.nbd.failover.FailoverHost;
 import io.mirrorctl.nbd.failover.FailoverLease.Checkpoint;
 import io.mirrorctl.nbd.failover.FailoverLeases;
 import io.mirrorctl.nbd.failover.FailoverRequest.Enrollment;
+import io.mirrorctl.nbd.failover.FailoverSettings;
 import io.mirrorctl.node.MirrorNode;
 import io.mirrorctl.node.cluster.ClusterConfig;
 import io.mirrorctl.node.daemon.NodeConfig;
@@ -69,6 +70,11 @@ class FailoverLeaderDeathIT {
 
     @Override
     public void start(Client client) {}
+
+    @Override
+    public void install(FailoverSettings settings) {
+      throw new AssertionError("the settings have not changed");
+    }
 
     @Override
     public void lapse() {

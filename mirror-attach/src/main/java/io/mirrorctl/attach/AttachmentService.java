@@ -147,6 +147,11 @@ public final class AttachmentService {
     return AttachmentCreator.start(request, host, notes, () -> false, _ -> {});
   }
 
+  /** Starts a worker in the background, because an attachment is expected soon. */
+  public void prepareWorker() {
+    env.ioWhenPossible(host.worker()::prestart);
+  }
+
   /** Returns the attachment of an array. Waits until the earlier attachments are recovered. */
   public Optional<BlockDeviceAttachment> find(String array) {
     recovered.join();

@@ -4,6 +4,7 @@ import io.mirrorctl.core.block.MountPoint;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
 import java.io.IOException;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
@@ -42,6 +43,17 @@ public record DeviceRelease(String array, Consumer<String> notes, Env env) {
         attached.get().unmount(notes, env);
       } catch (CommandException e) {
         List<String> users = users().stream().map(OpenFileProcessFinder::describe).toList();
+        List<DeviceStack.Layer> layers = stack().layers();
+        if (!layers.isEmpty()) {
+          throw new CommandException(
+              e.code(),
+              "%s: the device is held by /dev/mapper/%s%s; close that first"
+                  .formatted(
+                      array,
+                      layers.getFirst().name(),
+                      users.isEmpty() ? "" : ", which is in use by " + String.join(", ", users)),
+              e);
+        }
         throw users.size() < 2
             ? e
             : new CommandException(
@@ -55,19 +67,39 @@ public record DeviceRelease(String array, Consumer<String> notes, Env env) {
 
   /**
    * Kills the processes that have the device, or a file on it, open. A process that merely has the
-   * mount in its namespace is spared, because every sandboxed service does.
+   * mount in its namespace is spared, because every sandboxed service does. The stacked devices
+   * that are then unused are removed.
    */
   public void killUsers() throws IOException {
     users().forEach(ProcessHandle::destroyForcibly);
+    stack().close(notes);
+  }
+
+  /** Returns the devices that are stacked on the device now. */
+  public DeviceStack stack() throws IOException {
+    Optional<Path> device = device();
+    return device.isPresent() ? DeviceStack.on(device.get()) : new DeviceStack(List.of());
+  }
+
+  /** Returns whether the kernel has requests for the device in progress. */
+  public boolean hasRequests() throws IOException {
+    Optional<Path> device = device();
+    return device.isPresent()
+        && !Files.readString(BlockDeviceBackend.sysfsPath(device.get(), "inflight"))
+            .matches("[0\\s]*");
   }
 
   private List<ProcessHandle> users() throws IOException {
+    List<Path> devices = new ArrayList<>(stack().devices());
+    device().ifPresent(devices::add);
+    return usersOf(devices);
+  }
+
+  static List<ProcessHandle> usersOf(List<Path> devices) throws IOException {
     List<ProcessHandle> users = new ArrayList<>();
-    Optional<Path> device = device();
-    if (device.isPresent()) {
-      users.addAll(
-          OpenFileProcessFinder.findUsers(BlockDeviceBackend.withPartitions(device.get())));
-      for (MountPoint mount : BlockDeviceBackend.mounts(device.get())) {
+    for (Path device : devices) {
+      users.addAll(OpenFileProcessFinder.findUsers(BlockDeviceBackend.withPartitions(device)));
+      for (MountPoint mount : BlockDeviceBackend.mounts(device)) {
         // At a path that another file system hides, the search would find the users of that one.
         if (mount.obstacles(MountPoint.all()).stream()
             .noneMatch(other -> mount.path().startsWith(other.path()))) {
@@ -85,6 +117,7 @@ public record DeviceRelease(String array, Consumer<String> notes, Env env) {
   public void sync() throws IOException {
     Optional<AttachmentStateRecord> attached = AttachmentStateRecord.find(array);
     if (attached.isPresent()) {
+      stack().sync();
       attached.get().sync();
     }
   }

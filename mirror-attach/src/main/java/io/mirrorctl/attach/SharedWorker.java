@@ -37,6 +37,9 @@ final class SharedWorker implements Closeable {
   /** If a worker exits after running for at least this long, it is restarted without a delay. */
   static final long STABLE_MILLIS = 2_000;
 
+  /** How long a worker of {@link #prestart} waits for a device. */
+  private static final Duration PRESTART_LIFETIME = Duration.ofSeconds(30);
+
   private final Path socket;
   private final Supplier<List<String>> installedCommand;
   private final WorkerProcessRecord record;
@@ -81,6 +84,32 @@ final class SharedWorker implements Closeable {
     if (!supervising) {
       supervising = true;
       env.ioWhenPossible(this::supervise);
+    }
+  }
+
+  /** Starts the worker for a device that is expected soon, unless there is one. This blocks. */
+  void prestart() {
+    synchronized (reloadLock) {
+      if (hasWorker()) {
+        return;
+      }
+      try {
+        WorkerProcess worker = startChecked();
+        offerStandby(worker);
+        Future<?> _ = env.after(PRESTART_LIFETIME, () -> discardStandby(worker));
+      } catch (IOException e) {
+        LOG.log(System.Logger.Level.DEBUG, "the attachment will start its own worker", e);
+      }
+    }
+  }
+
+  private synchronized boolean hasWorker() {
+    return closed || supervising || standby != null;
+  }
+
+  private synchronized void discardStandby(WorkerProcess worker) {
+    if (worker.equals(standby)) {
+      replaceStandby(null);
     }
   }
 

@@ -11,6 +11,7 @@ import io.mirrorctl.nbd.failover.FailoverLease.Checkpoint;
 import io.mirrorctl.nbd.failover.FailoverLeases;
 import io.mirrorctl.nbd.failover.FailoverReply;
 import io.mirrorctl.nbd.failover.FailoverRequest.Enrollment;
+import io.mirrorctl.nbd.failover.FailoverSettings;
 import io.mirrorctl.nbd.failover.InactiveUnit;
 import io.mirrorctl.node.host.Systemd;
 import java.io.IOException;
@@ -52,6 +53,7 @@ final class FailoverCandidate {
   private CompletableFuture<Void> departure = new CompletableFuture<>();
   private long heldMillis;
   private boolean acknowledged;
+  private Optional<ServiceAddress> announced = Optional.empty();
   private int announcements;
   private long announcedMillis;
   private String announcementError = "";
@@ -62,13 +64,15 @@ final class FailoverCandidate {
       FailoverDirectory files,
       HeldDevice device,
       Systemd systemd,
+      Installation installation,
       Ticker clock,
       Env env) {
     this.config = config;
     this.files = files;
     this.device = device;
     this.controller =
-        new FailoverController(config, files, device, systemd, new LeaseReports(), clock, env);
+        new FailoverController(
+            config, files, device, systemd, installation, new LeaseReports(), clock, env);
     this.env = env;
   }
 
@@ -87,6 +91,9 @@ final class FailoverCandidate {
       return false;
     }
     logRefusal();
+    if (lease.join().lastReply().orElse(null) instanceof FailoverReply.Accepted reply) {
+      controller.setPaused(reply.view().record().paused());
+    }
     if (lease.join().checkpoint().phase().isHolder()) {
       lease
           .join()
@@ -152,13 +159,17 @@ final class FailoverCandidate {
   }
 
   private void announce() {
-    if (config.address().isEmpty() || !controller.hasAddress()) {
+    Optional<ServiceAddress> active = controller.activeAddress();
+    if (active.isEmpty() || !active.equals(announced)) {
+      announced = active;
       announcements = 0;
-    } else if (announcements < FIRST_ANNOUNCEMENTS
-        || env.millis() - announcedMillis >= ANNOUNCEMENT_INTERVAL.toMillis()) {
+    }
+    if (active.isPresent()
+        && (announcements < FIRST_ANNOUNCEMENTS
+            || env.millis() - announcedMillis >= ANNOUNCEMENT_INTERVAL.toMillis())) {
       announcements = Math.min(announcements + 1, FIRST_ANNOUNCEMENTS);
       announcedMillis = env.millis();
-      ServiceAddress address = config.address().get();
+      ServiceAddress address = active.get();
       try {
         AddressAnnouncer.announce(address.address(), address.findInterface());
         announcementError = "";
@@ -206,6 +217,16 @@ final class FailoverCandidate {
     @Override
     public void refused(String reason) {
       lease.join().refused(reason);
+    }
+
+    @Override
+    public void installed(FailoverSettings settings) {
+      lease.join().installed(settings);
+    }
+
+    @Override
+    public void installFailed(FailoverSettings settings, String reason) {
+      lease.join().installFailed(settings, reason);
     }
   }
 }

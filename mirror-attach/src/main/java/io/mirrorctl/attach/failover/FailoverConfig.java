@@ -7,13 +7,15 @@ import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.FailoverClient;
 import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.failover.FailoverSettings;
+import io.mirrorctl.nbd.failover.FailoverSettings.Health;
 import java.io.IOException;
 import java.io.StringReader;
 import java.io.StringWriter;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.List;
-import java.util.Map;
 import java.util.Optional;
 import java.util.Properties;
 import java.util.UUID;
@@ -22,7 +24,7 @@ import java.util.stream.Collectors;
 /**
  * What {@code attach --failover} stores on a host for the supervisor.
  *
- * @param directory the mount point
+ * @param mount empty if the units use the raw device
  * @param units the units to start, in this order
  * @param boundUnits the units that may run only under the guard: {@code units}, and those that they
  *     activate or consist of
@@ -31,46 +33,26 @@ import java.util.stream.Collectors;
  * @param socket the control socket of the node that knows the current nodes; empty if the user has
  *     listed them
  * @param host this host's name in the cluster; empty if an earlier release has written the file
+ * @param revision see {@link FailoverSettings#revision}
  */
 public record FailoverConfig(
     String array,
     UUID uuid,
-    Path directory,
-    String mountUnit,
+    Optional<Mount> mount,
     List<String> units,
     List<String> boundUnits,
     Optional<ServiceAddress> address,
     Optional<BlockDeviceBackend> via,
     Nodes nodes,
     Optional<Path> socket,
-    Optional<String> host) {
+    Optional<String> host,
+    Optional<Health> health,
+    long revision) {
   /** The directory of the stored configurations. */
   public static final String DIRECTORY = "/etc/mirrorctl";
 
-  public FailoverConfig(
-      String array,
-      UUID uuid,
-      Path directory,
-      String mountUnit,
-      List<String> units,
-      List<String> boundUnits,
-      Optional<ServiceAddress> address,
-      Optional<BlockDeviceBackend> via,
-      Nodes nodes,
-      Optional<Path> socket) {
-    this(
-        array,
-        uuid,
-        directory,
-        mountUnit,
-        units,
-        boundUnits,
-        address,
-        via,
-        nodes,
-        socket,
-        Optional.empty());
-  }
+  /** A mount point, and the name of its unit. */
+  public record Mount(Path directory, String unit) {}
 
   /** The nodes that serve an array, and the certificates for connecting to them. */
   public record Nodes(List<NbdUri> uris, NbdClientTls tls) {
@@ -155,19 +137,51 @@ public record FailoverConfig(
   }
 
   /** Returns the settings that must be the same on all hosts. */
-  public Map<String, String> settings() {
-    return Map.of(
-        "--at", directory.toString(),
-        "--start", String.join(" ", units),
-        "--address", address.map(ServiceAddress::toString).orElse(""));
+  public FailoverSettings settings() {
+    return new FailoverSettings(
+        mount.map(one -> one.directory().toString()),
+        units,
+        address.map(ServiceAddress::toString),
+        health,
+        revision);
+  }
+
+  /**
+   * Returns this configuration after a change of the settings, which keeps the mount.
+   *
+   * @throws IllegalArgumentException if the address is invalid
+   */
+  public FailoverConfig with(FailoverSettings next, List<String> nextBound) {
+    return new FailoverConfig(
+        array,
+        uuid,
+        mount,
+        next.units(),
+        nextBound,
+        next.address().map(ServiceAddress::parse),
+        via,
+        nodes,
+        socket,
+        host,
+        next.health(),
+        next.revision());
   }
 
   /** Returns the configuration in the format of {@link Properties}. */
   public String encode() throws IOException {
     var values = new Properties();
     values.setProperty("uuid", uuid.toString());
-    values.setProperty("at", directory.toString());
-    values.setProperty("mount-unit", mountUnit);
+    mount.ifPresent(value -> {
+      values.setProperty("at", value.directory().toString());
+      values.setProperty("mount-unit", value.unit());
+    });
+    health.ifPresent(value -> {
+      values.setProperty("health", value.command());
+      values.setProperty("health-timeout", Long.toString(value.timeout().toSeconds()));
+    });
+    if (revision > 0) {
+      values.setProperty("revision", Long.toString(revision));
+    }
     values.setProperty("start", String.join(" ", units));
     values.setProperty("bound", String.join(" ", boundUnits));
     address.ifPresent(value -> values.setProperty("address", value.toString()));
@@ -186,15 +200,20 @@ public record FailoverConfig(
       return new FailoverConfig(
           array,
           UUID.fromString(required(values, "uuid")),
-          Path.of(required(values, "at")),
-          required(values, "mount-unit"),
+          optional(values, "at").map(at -> new Mount(Path.of(at), required(values, "mount-unit"))),
           words(required(values, "start")),
           words(required(values, "bound")),
           optional(values, "address").map(ServiceAddress::parse),
           optional(values, "via").map(BlockDeviceBackend::valueOf),
           Nodes.load(values),
           optional(values, "socket").map(Path::of),
-          optional(values, "host"));
+          optional(values, "host"),
+          optional(values, "health")
+              .map(command ->
+                  new Health(
+                      command,
+                      Duration.ofSeconds(Long.parseLong(required(values, "health-timeout"))))),
+          optional(values, "revision").map(Long::parseLong).orElse(0L));
     } catch (IllegalArgumentException e) {
       throw new IOException(
           "%s is damaged (%s); run mirrorctl detach %s --forget --force, and repeat attach --failover"

@@ -4,6 +4,7 @@ import com.google.common.base.Ticker;
 import io.mirrorctl.attach.AttachmentStatus;
 import io.mirrorctl.attach.failover.FailoverDirectory.File;
 import io.mirrorctl.attach.failover.FailoverDirectory.Request;
+import io.mirrorctl.attach.failover.GuardedServices.Fault;
 import io.mirrorctl.attach.failover.GuardedServices.Snapshot;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
@@ -11,6 +12,7 @@ import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
 import io.mirrorctl.nbd.failover.FailoverHost;
 import io.mirrorctl.nbd.failover.FailoverLease;
 import io.mirrorctl.nbd.failover.FailoverLease.Checkpoint;
+import io.mirrorctl.nbd.failover.FailoverSettings;
 import io.mirrorctl.nbd.failover.InactiveUnit;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.daemon.FileSystemUsage;
@@ -25,7 +27,8 @@ import java.util.concurrent.CompletableFuture;
 
 /**
  * Carries out the decisions of one array's {@link FailoverLease} on this host. The array is
- * attached, mounted, guarded and served in that order, and stopped in the reverse order.
+ * attached, mounted unless it is used raw, guarded and served in that order, and stopped in the
+ * reverse order.
  *
  * <p>Every action can be repeated from its beginning, which is how it continues after an error or a
  * restart of the supervisor. The guard, not this class, stops the services at the lease's deadline.
@@ -61,33 +64,50 @@ final class FailoverController implements FailoverHost {
     void stopFailed(String reason);
 
     void refused(String reason);
+
+    void installed(FailoverSettings settings);
+
+    void installFailed(FailoverSettings settings, String reason);
   }
 
-  private final FailoverConfig config;
+  private final String array;
   private final FailoverDirectory files;
   private final HeldDevice device;
   private final Systemd systemd;
   private final GuardedServices units;
   private final InactiveUnitFinder inactiveUnits;
+  private final ServiceStarter starter;
+  private final HealthCheck health;
+  private final SettingsInstaller installer;
   private final Reports lease;
   private final ActionSequence actions;
   private final Env env;
   private volatile boolean guardRuns;
+  private volatile boolean paused;
+
+  /** Only the loop of the lease uses these two. */
+  private boolean standsBy;
+
+  private boolean installsAsStandby;
 
   FailoverController(
       FailoverConfig config,
       FailoverDirectory files,
       HeldDevice device,
       Systemd systemd,
+      Installation installation,
       Reports lease,
       Ticker clock,
       Env env) {
-    this.config = config;
+    this.array = config.array();
     this.files = files;
     this.device = device;
     this.systemd = systemd;
     this.units = new GuardedServices(config, files, systemd, clock);
-    this.inactiveUnits = new InactiveUnitFinder(config, systemd, clock);
+    this.inactiveUnits = new InactiveUnitFinder(systemd, clock);
+    this.starter = new ServiceStarter(units, clock, env);
+    this.health = new HealthCheck(systemd.programs(), device, clock, env);
+    this.installer = new SettingsInstaller(installation, files, starter, health, lease);
     this.lease = lease;
     this.actions = new ActionSequence(config.array(), env);
     this.env = env;
@@ -104,9 +124,14 @@ final class FailoverController implements FailoverHost {
     }
   }
 
-  /** Returns whether this host has the service address, as far as this class knows. */
-  boolean hasAddress() {
-    return guardRuns && units.hasValidLease();
+  /** Returns the service address if this host has it, as far as this class knows. */
+  Optional<ServiceAddress> activeAddress() {
+    return units.config().address().filter(_ -> guardRuns && units.hasValidLease());
+  }
+
+  /** Sets whether an operator has suspended takeovers, which also suspends the health command. */
+  void setPaused(boolean now) {
+    paused = now;
   }
 
   @Override
@@ -117,6 +142,35 @@ final class FailoverController implements FailoverHost {
     } catch (IOException e) {
       log(Level.ERROR, "cannot store the lease, so the services will be stopped: " + e);
     }
+    standsBy = checkpoint.phase() == FailoverLease.Phase.STANDBY;
+    updateStandbyAction();
+  }
+
+  @Override
+  public void install(FailoverSettings settings) {
+    installer.request(settings);
+    updateStandbyAction();
+  }
+
+  /** The actions of a holder install the settings themselves, but a standby has no action. */
+  private void updateStandbyAction() {
+    if (standsBy && !installsAsStandby && installer.isPending()) {
+      installsAsStandby = true;
+      actions.begin(action -> {
+        while (true) {
+          installer.installIfDue(false, action);
+          action.pause(ATTACH_INTERVAL);
+        }
+      });
+    } else if (!standsBy && installsAsStandby) {
+      installsAsStandby = false;
+      actions.begin(_ -> {});
+    }
+  }
+
+  @Override
+  public void expectTakeover() {
+    device.prepare();
   }
 
   @Override
@@ -179,7 +233,7 @@ final class FailoverController implements FailoverHost {
 
   /** Starts the mount, the guard and the services, or waits until an operator has done so. */
   private void startUnits(ActionSequence.Action action) throws IOException {
-    Optional<String> failure = tryStartUnits(action);
+    Optional<Fault> failure = tryStartUnits(action);
     for (int attempt = 1; failure.isPresent() && isGuardToBlame(attempt); attempt++) {
       action.pause(WATCH_INTERVAL);
       failure = tryStartUnits(action);
@@ -194,14 +248,17 @@ final class FailoverController implements FailoverHost {
   private boolean isGuardToBlame(int attempts) throws IOException {
     Snapshot now = units.snapshot();
     return !units.hasValidLease()
-        || (attempts < GUARD_ATTEMPTS && now.mount().isActive() && !now.guard().isActive());
+        || (attempts < GUARD_ATTEMPTS
+            && now.mount().stream().allMatch(SystemdUnit::isActive)
+            && !installer.isPending()
+            && !now.guard().isActive());
   }
 
-  private Optional<String> tryStartUnits(ActionSequence.Action action) throws IOException {
+  private Optional<Fault> tryStartUnits(ActionSequence.Action action) throws IOException {
     try {
       return startUnitsInOrder(action);
     } catch (RuntimeException | Error e) {
-      return Optional.of(logDefect(e, action));
+      return Optional.of(Fault.of(logDefect(e, action)));
     }
   }
 
@@ -211,37 +268,43 @@ final class FailoverController implements FailoverHost {
    */
   private String logDefect(Throwable defect, ActionSequence.Action action) {
     action.check();
-    LOG.log(Level.ERROR, config.array() + ": cannot start the services", defect);
+    LOG.log(Level.ERROR, array + ": cannot start the services", defect);
     return "the supervisor has failed; see journalctl -u mirrorctl-attachments";
   }
 
-  private Optional<String> startUnitsInOrder(ActionSequence.Action action) throws IOException {
+  private Optional<Fault> startUnitsInOrder(ActionSequence.Action action) throws IOException {
     guardRuns = false;
     while (!isReadyToStart()) {
       action.pause(STEP_INTERVAL);
     }
     awaitUnlessStopping(action);
+    Optional<Fault> outdated = installer.installBeforeStart(action);
+    if (outdated.isPresent()) {
+      return outdated;
+    }
+    FailoverConfig config = units.config();
     units.resetFailures();
-    inactiveUnits.reset();
+    inactiveUnits.reset(config.units());
     try {
       units.prepareGuard();
     } catch (IOException e) {
-      return Optional.of(String.valueOf(e.getMessage()));
+      return Optional.of(Fault.of(String.valueOf(e.getMessage())));
     }
     units.permit(true);
-    if (!startUnit(config.mountUnit(), action) || !device.isMountedAt(config.directory())) {
-      return Optional.of(GuardedServices.describe(config.mountUnit(), "has not mounted the array"));
-    }
-    if (!startUnit(units.guard(), action)) {
-      return Optional.of(GuardedServices.describe(units.guard(), "did not start"));
-    }
-    guardRuns = true;
-    for (String unit : config.units()) {
-      if (!startUnit(unit, action)) {
-        return Optional.of(GuardedServices.describe(unit, "did not start"));
+    if (config.mount().isPresent()) {
+      FailoverConfig.Mount mount = config.mount().get();
+      if (!starter.startOnce(mount.unit(), action) || !device.isMountedAt(mount.directory())) {
+        return Optional.of(Fault.of(mount.unit(), "has not mounted the array"));
       }
     }
-    return Optional.empty();
+    if (!starter.startOnce(units.guard(), action)) {
+      return Optional.of(Fault.of(units.guard(), "did not start"));
+    }
+    guardRuns = true;
+    Optional<Fault> fault = starter.start(config.units(), action);
+    return fault.isEmpty() && config.health().isPresent() && !paused
+        ? health.awaitSuccess(config.health().get(), action)
+        : fault;
   }
 
   /** Processes that were killed end only when their I/O completes, and must not meet new ones. */
@@ -255,11 +318,6 @@ final class FailoverController implements FailoverHost {
       return false;
     }
     return now.guard().isActive() || now.isDown();
-  }
-
-  private boolean startUnit(String unit, ActionSequence.Action action) throws IOException {
-    action.check();
-    return action.await(Await.start(env::ioWhenPossible, () -> units.start(unit)));
   }
 
   /** Returns the state of the attachment, and reports it to the lease if it cannot recover. */
@@ -281,14 +339,17 @@ final class FailoverController implements FailoverHost {
       var _ = checkDevice();
       Snapshot now = units.snapshot();
       guardRuns = now.guard().isActive();
-      Optional<String> failure = units.findFailure(now);
+      Optional<Fault> failure = units.findFailure(now);
+      if (failure.isEmpty()) {
+        failure = checkHealth(now);
+      }
       if (failure.isPresent()) {
         fail(failure.get(), action);
       } else if (now.hasLostGuard()) {
         awaitUnlessStopping(action);
         log(Level.WARNING, "the guard has ended, so the services are started again");
         List<InactiveUnit> starting =
-            config.units().stream()
+            now.config().units().stream()
                 .map(unit -> new InactiveUnit(unit, InactiveUnit.State.STARTING, List.of()))
                 .toList();
         action.report(() -> lease.inactive(starting));
@@ -296,9 +357,19 @@ final class FailoverController implements FailoverHost {
         startUnits(action);
       } else {
         reportInactive(now, action);
+        installer.installIfDue(now.guard().isActive(), action);
       }
       action.pause(WATCH_INTERVAL);
     }
+  }
+
+  /** Services that an operator has stopped, or is working on, need not answer. */
+  private Optional<Fault> checkHealth(Snapshot now) throws IOException {
+    if (now.config().health().isEmpty() || paused || !units.areAllActive(now)) {
+      health.reset();
+      return Optional.empty();
+    }
+    return health.poll(now.config().health().get());
   }
 
   /** A shutdown stops the units before it asks this host to leave, which is no reason to alert. */
@@ -310,12 +381,18 @@ final class FailoverController implements FailoverHost {
   }
 
   /** Reports a failure, and returns if an operator repairs it while this host keeps the array. */
-  private void fail(String failure, ActionSequence.Action action) throws IOException {
-    String reason = failure + describeLackOfSpace();
+  private void fail(Fault failure, ActionSequence.Action action) throws IOException {
+    String reason = failure.reason() + describeLackOfSpace();
+    List<InactiveUnit> bystanders =
+        units.config().units().stream()
+            .filter(unit -> failure.unit().filter(cause -> !cause.equals(unit)).isPresent())
+            .map(unit -> new InactiveUnit(unit, InactiveUnit.State.STOPPED, List.of()))
+            .toList();
     awaitUnlessStopping(action);
     var _ = checkDevice(); // A service also fails if its host has been displaced.
     log(Level.ERROR, reason);
     files.delete(File.STARTED);
+    action.report(() -> lease.inactive(bystanders));
     action.report(() -> lease.failed(reason));
     stopServices(action);
     awaitServices(action);
@@ -343,7 +420,9 @@ final class FailoverController implements FailoverHost {
     do {
       action.pause(WATCH_INTERVAL);
       var _ = checkDevice();
+      installer.installIfDue(false, action);
     } while (!units.areAllActive(units.snapshot()));
+    health.reset();
     files.write(File.STARTED, "");
     reportInactive(units.snapshot(), action);
     action.report(lease::started);
@@ -363,7 +442,7 @@ final class FailoverController implements FailoverHost {
       device.thaw();
       stopServices(action);
       units.permit(false);
-      units.stop(config.mountUnit());
+      units.stopMount();
       Optional<String> busy = unmount(force, action);
       if (busy.isPresent() && !force) {
         log(Level.WARNING, "keeping the array: " + busy.get());
@@ -387,7 +466,7 @@ final class FailoverController implements FailoverHost {
   }
 
   private void stopServices(ActionSequence.Action action) throws IOException {
-    for (String unit : config.units().reversed()) {
+    for (String unit : units.config().units().reversed()) {
       var _ = action.await(inBackground(() -> units.stop(unit)));
     }
     // This also stops a service that a socket or an operator has started again.
@@ -439,7 +518,7 @@ final class FailoverController implements FailoverHost {
         units.kill();
         action.pause(STEP_INTERVAL);
       }
-      units.stop(config.mountUnit());
+      units.stopMount();
       units.resetFailures();
       action.report(lease::stopped);
     });
@@ -459,6 +538,6 @@ final class FailoverController implements FailoverHost {
   }
 
   private void log(Level level, String text) {
-    LOG.log(level, "{0}: {1}", config.array(), text);
+    LOG.log(level, "{0}: {1}", array, text);
   }
 }

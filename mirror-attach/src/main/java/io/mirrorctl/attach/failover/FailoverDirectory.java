@@ -104,9 +104,18 @@ public record FailoverDirectory(Path path) {
 
   /** Installs the guard script. A running guard keeps its version. */
   void installGuard() throws IOException {
+    write(File.GUARD, guardScript());
+  }
+
+  /** Returns whether the installed guard script is the one of this supervisor. */
+  boolean hasOwnGuard() throws IOException {
+    return read(File.GUARD).equals(Optional.of(guardScript()));
+  }
+
+  private static String guardScript() throws IOException {
     try (InputStream script =
         requireNonNull(FailoverDirectory.class.getResourceAsStream(File.GUARD.fileName))) {
-      write(File.GUARD, new String(script.readAllBytes(), UTF_8).strip());
+      return new String(script.readAllBytes(), UTF_8).strip();
     }
   }
 

@@ -47,6 +47,7 @@ public final class FailoverSupervisor {
   }
 
   private final Identity identity;
+  private final Installation installation;
   private final AttachmentService attachments;
   private final Discovery discovery;
   private final Env env;
@@ -57,8 +58,13 @@ public final class FailoverSupervisor {
   private final Map<Object, LeaseGroup> groups = new HashMap<>();
 
   private FailoverSupervisor(
-      AttachmentService attachments, Discovery discovery, Identity identity, Env env) {
+      AttachmentService attachments,
+      Discovery discovery,
+      Identity identity,
+      Installation installation,
+      Env env) {
     this.identity = identity;
+    this.installation = installation;
     this.attachments = attachments;
     this.discovery = discovery;
     this.env = env;
@@ -66,8 +72,12 @@ public final class FailoverSupervisor {
 
   /** Resumes the renewals of this host's leases, and watches for requests from then on. */
   public static void start(
-      AttachmentService attachments, Discovery discovery, Identity identity, Env env) {
-    var supervisor = new FailoverSupervisor(attachments, discovery, identity, env);
+      AttachmentService attachments,
+      Discovery discovery,
+      Identity identity,
+      Installation installation,
+      Env env) {
+    var supervisor = new FailoverSupervisor(attachments, discovery, identity, installation, env);
     attachments.stayRunningWhile(FailoverSupervisor::isNeeded);
     supervisor.scan();
     var _ = env.repeat("check for failover requests", POLL_INTERVAL, supervisor::scan);
@@ -198,7 +208,9 @@ public final class FailoverSupervisor {
       Object source = config.socket().isPresent() ? config.socket().get() : nodes.withoutExport();
       group = groups.computeIfAbsent(source, _ -> new LeaseGroup(nodes));
       var device = new SupervisedDevice(config, () -> nodes, attachments, env);
-      candidate = new FailoverCandidate(config, files, device, Systemd.LOCAL, group.clock, env);
+      candidate =
+          new FailoverCandidate(
+              config, files, device, Systemd.LOCAL, installation, group.clock, env);
       candidate.start(group.leases, identity.enrollment(config), hostId());
       discoveries =
           env.repeat("discover the nodes of " + array, DISCOVERY_INTERVAL, this::discover);

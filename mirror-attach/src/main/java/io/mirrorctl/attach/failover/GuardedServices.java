@@ -1,6 +1,7 @@
 package io.mirrorctl.attach.failover;
 
 import com.google.common.base.Ticker;
+import io.mirrorctl.attach.failover.FailoverConfig.Mount;
 import io.mirrorctl.attach.failover.FailoverDirectory.File;
 import io.mirrorctl.node.host.Systemd;
 import io.mirrorctl.node.host.SystemdUnit;
@@ -31,19 +32,45 @@ final class GuardedServices {
   static final Duration RESTART_WINDOW = Duration.ofMinutes(5);
 
   /** The states of the units at one time. */
-  record Snapshot(List<SystemdUnit> services, SystemdUnit guard, SystemdUnit mount) {
+  record Snapshot(
+      FailoverConfig config,
+      List<SystemdUnit> services,
+      SystemdUnit guard,
+      Optional<SystemdUnit> mount) {
     /** Returns whether the guard and the services have no processes and no jobs left. */
     boolean isDown() {
-      return guard.isDown() && services.stream().allMatch(SystemdUnit::isDown);
+      return guard.isDown()
+          && services.stream().allMatch(unit -> unit.isDown() || isBusyMount(unit));
+    }
+
+    /** No signal ends a mount. One that stays keeps the device in use, which is reported there. */
+    private static boolean isBusyMount(SystemdUnit unit) {
+      return unit.name().endsWith(".mount") && unit.isActive() && !unit.hasJob();
     }
 
     /** Returns whether the guard has ended although nothing is stopping the mount. */
     boolean hasLostGuard() {
-      return guard.isDown() && mount.isActive() && !mount.hasJob();
+      return guard.isDown() && mount.stream().allMatch(unit -> unit.isActive() && !unit.hasJob());
     }
   }
 
-  private final FailoverConfig config;
+  /**
+   * A failure of the services.
+   *
+   * @param unit the unit that has caused it, if it is a single one
+   */
+  record Fault(Optional<String> unit, String reason) {
+    static Fault of(String unit, String problem) {
+      return new Fault(
+          Optional.of(unit), "%1$s %2$s; see journalctl -u %1$s".formatted(unit, problem));
+    }
+
+    static Fault of(String reason) {
+      return new Fault(Optional.empty(), reason);
+    }
+  }
+
+  private volatile FailoverConfig config;
   private final FailoverDirectory files;
   private final Systemd systemd;
   private final Ticker clock;
@@ -57,6 +84,18 @@ final class GuardedServices {
     this.files = files;
     this.systemd = systemd;
     this.clock = clock;
+  }
+
+  FailoverConfig config() {
+    return config;
+  }
+
+  /** Switches to changed settings, and passes them to a running guard. */
+  void use(FailoverConfig next) throws IOException {
+    config = next;
+    if (snapshot().guard().isActive()) {
+      writeGuardSettings();
+    }
   }
 
   String guard() {
@@ -98,6 +137,10 @@ final class GuardedServices {
   /** Writes the files that the guard reads when it starts. */
   void prepareGuard() throws IOException {
     files.installGuard();
+    writeGuardSettings();
+  }
+
+  private void writeGuardSettings() throws IOException {
     files.write(File.UNITS, String.join("\n", config.boundUnits()));
     if (config.address().isPresent()) {
       ServiceAddress address = config.address().get();
@@ -111,7 +154,7 @@ final class GuardedServices {
   Snapshot snapshot() throws IOException {
     List<String> names = new ArrayList<>(config.boundUnits());
     names.add(guard());
-    names.add(config.mountUnit());
+    config.mount().ifPresent(mount -> names.add(mount.unit()));
     List<SystemdUnit> units =
         systemd.show(
             names,
@@ -123,15 +166,53 @@ final class GuardedServices {
             "ConditionResult",
             "ConditionTimestampMonotonic");
     int count = config.boundUnits().size();
-    return new Snapshot(units.subList(0, count), units.get(count), units.get(count + 1));
+    return new Snapshot(
+        config,
+        units.subList(0, count),
+        units.get(count),
+        config.mount().map(_ -> units.getLast()));
   }
 
-  /** Starts a unit and waits for it. Returns false if it has failed, and will not be restarted. */
-  boolean start(String name) throws IOException {
+  enum StartResult {
+    /** The unit has started, or an operator has stopped it meanwhile. */
+    DONE,
+    /** The unit has failed, and systemd will restart it. */
+    PENDING,
+    FAILED
+  }
+
+  /** Starts a unit, and waits for the first attempt. */
+  StartResult start(String name) throws IOException {
     Optional<String> earlierStop = files.lastStoppedRun(name);
-    return systemd.apply(List.of("start"), List.of(name))
-        || !systemd.show(List.of(name)).getFirst().isDown()
-        || (!files.lastStoppedRun(name).equals(earlierStop) && snapshot().guard().isActive());
+    if (systemd.apply(List.of("start"), List.of(name))) {
+      return StartResult.DONE;
+    }
+    if (!systemd.show(List.of(name)).getFirst().isDown()) {
+      return StartResult.PENDING;
+    }
+    return !files.lastStoppedRun(name).equals(earlierStop) && snapshot().guard().isActive()
+        ? StartResult.DONE
+        : StartResult.FAILED;
+  }
+
+  /** Returns the first of the given units that is not down. */
+  Optional<String> findActive(List<String> names) throws IOException {
+    return systemd.show(names).stream()
+        .filter(unit -> !unit.isDown())
+        .map(SystemdUnit::name)
+        .findFirst();
+  }
+
+  /** Stops the mount, if there is one. It can stay active. */
+  void stopMount() throws IOException {
+    var _ = systemd.apply(List.of("stop"), config.mount().map(Mount::unit).stream().toList());
+  }
+
+  /** Forgets that units have failed. */
+  void resetFailures(List<String> names) throws IOException {
+    var _ = systemd.apply(List.of("reset-failed"), names);
+    names.forEach(restartCounts::remove);
+    names.forEach(restartTimes::remove);
   }
 
   /** Begins to stop the services and the guard. */
@@ -153,10 +234,8 @@ final class GuardedServices {
   /** Forgets earlier failures, which would otherwise count against systemd's start limits. */
   void resetFailures() throws IOException {
     List<String> names = guardAndServices();
-    names.add(config.mountUnit());
-    var _ = systemd.apply(List.of("reset-failed"), names);
-    restartCounts.clear();
-    restartTimes.clear();
+    config.mount().ifPresent(mount -> names.add(mount.unit()));
+    resetFailures(names);
   }
 
   private List<String> guardAndServices() {
@@ -174,10 +253,10 @@ final class GuardedServices {
   }
 
   /**
-   * Returns a description of a failed service, if there is one. A service has not failed if an
-   * operator has stopped it, or if the guard has killed it.
+   * Returns a failed service, if there is one. A service has not failed if an operator has stopped
+   * it, or if the guard has killed it.
    */
-  Optional<String> findFailure(Snapshot snapshot) throws IOException {
+  Optional<Fault> findFailure(Snapshot snapshot) throws IOException {
     if (!snapshot.guard().isActive() || snapshot.guard().hasJob()) {
       return Optional.empty();
     }
@@ -187,23 +266,19 @@ final class GuardedServices {
       }
       if (unit.hasFailed()
           && !files.lastStoppedRun(unit.name()).equals(Optional.of(unit.get("InvocationID")))) {
-        return Optional.of(describe(unit.name(), "has failed (" + unit.get("Result") + ")"));
+        return Optional.of(Fault.of(unit.name(), "has failed (" + unit.get("Result") + ")"));
       }
       if (recentRestarts(unit) >= MAX_RESTARTS) {
-        return Optional.of(describe(unit.name(), "keeps restarting"));
+        return Optional.of(Fault.of(unit.name(), "keeps restarting"));
       }
     }
     return Optional.empty();
   }
 
   /** A failed backup that a timer has started is no reason to move the other services. */
-  private boolean isOccasionalJob(SystemdUnit unit) {
+  boolean isOccasionalJob(SystemdUnit unit) {
     return !config.units().contains(unit.name())
         && unit.units("TriggeredBy").stream().anyMatch(name -> name.matches(".*\\.(timer|path)"));
-  }
-
-  static String describe(String unit, String problem) {
-    return "%1$s %2$s; see journalctl -u %1$s".formatted(unit, problem);
   }
 
   private int recentRestarts(SystemdUnit unit) {

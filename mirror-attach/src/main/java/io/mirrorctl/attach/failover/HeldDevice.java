@@ -27,6 +27,12 @@ interface HeldDevice {
 
   boolean isMountedAt(Path directory) throws IOException;
 
+  /** Returns whether requests are in progress, or would have to wait. */
+  boolean isBusy() throws IOException;
+
+  /** Prepares for {@link #attach} in the background, without touching the array. */
+  void prepare();
+
   /** Measures the mounted file systems. This method waits for a few seconds at most. */
   List<FileSystemUsage> fileSystems();
 
@@ -40,7 +46,7 @@ interface HeldDevice {
    */
   void unmount() throws IOException;
 
-  /** Kills the processes that have files open on the device. */
+  /** Kills the processes that use the device, and removes the devices stacked on it. */
   void killUsers() throws IOException;
 
   /** Makes all cached data durable. */
@@ -49,6 +55,9 @@ interface HeldDevice {
   /** Flushes and removes the device, which must not be in use. */
   void detach() throws IOException;
 
-  /** Fails the device's requests, unmounts it lazily, and discards its replay log. */
+  /**
+   * Fails the device's requests, unmounts it lazily, discards its replay log, and removes the
+   * devices stacked on it.
+   */
   void abort() throws IOException;
 }

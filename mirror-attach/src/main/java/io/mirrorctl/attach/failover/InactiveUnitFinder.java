@@ -30,22 +30,20 @@ final class InactiveUnitFinder {
   private static final Pattern CONDITION = Pattern.compile("(?m)^\\h*(Exec)?Condition\\w*\\h*=");
   private static final Pattern PROGRAM = Pattern.compile("\\{ path=(\\S+)");
 
-  private final FailoverConfig config;
   private final Systemd systemd;
   private final Ticker clock;
   private final Set<String> neverActive = new HashSet<>();
   private final Map<String, Long> inactiveSince = new HashMap<>();
   private final Map<String, Boolean> hasDeclaredParts = new HashMap<>();
 
-  InactiveUnitFinder(FailoverConfig config, Systemd systemd, Ticker clock) {
-    this.config = config;
+  InactiveUnitFinder(Systemd systemd, Ticker clock) {
     this.systemd = systemd;
     this.clock = clock;
   }
 
   /** Forgets the earlier observations, because the units are started again. */
-  void reset() {
-    neverActive.addAll(config.units());
+  void reset(List<String> units) {
+    neverActive.addAll(units);
     inactiveSince.clear();
     hasDeclaredParts.clear();
   }
@@ -53,14 +51,17 @@ final class InactiveUnitFinder {
   /** Returns the mount and the listed units that do not run, in their starting order. */
   List<InactiveUnit> find(GuardedServices.Snapshot now) throws IOException {
     List<InactiveUnit> found = new ArrayList<>();
-    check(now.mount()).ifPresent(found::add);
+    FailoverConfig config = now.config();
+    if (now.mount().isPresent()) {
+      check(now.mount().get(), config).ifPresent(found::add);
+    }
     for (String name : config.units()) {
-      check(now.services().get(config.boundUnits().indexOf(name))).ifPresent(found::add);
+      check(now.services().get(config.boundUnits().indexOf(name)), config).ifPresent(found::add);
     }
     return List.copyOf(found);
   }
 
-  private Optional<InactiveUnit> check(SystemdUnit unit) throws IOException {
+  private Optional<InactiveUnit> check(SystemdUnit unit, FailoverConfig config) throws IOException {
     boolean isUmbrella = isActiveUmbrella(unit);
     List<SystemdUnit> workers = isUmbrella ? systemd.show(unit.units("ConsistsOf")) : List.of(unit);
     if (workers.stream().anyMatch(SystemdUnit::isActive) || (isUmbrella && doesOwnWork(unit))) {

@@ -93,6 +93,14 @@ public record ServiceAddress(InetAddress address, int prefixLength) {
                 .formatted(this)));
   }
 
+  /** Returns whether the guard of an array on this host was last told to configure this address. */
+  public boolean isGuardedFor(String array) throws IOException {
+    return FailoverDirectory.of(array)
+        .read(FailoverDirectory.File.ADDRESS)
+        .filter(text -> text.startsWith(this + " "))
+        .isPresent();
+  }
+
   @Override
   public String toString() {
     return InetAddresses.toAddrString(address) + "/" + prefixLength;

@@ -7,6 +7,7 @@ import io.mirrorctl.attach.AttachmentStatus;
 import io.mirrorctl.attach.BlockDeviceAttachment;
 import io.mirrorctl.attach.BlockDeviceBackendSelector;
 import io.mirrorctl.attach.DeviceRelease;
+import io.mirrorctl.attach.DeviceStack;
 import io.mirrorctl.attach.FileSystemProbe;
 import io.mirrorctl.attach.failover.FailoverConfig.Nodes;
 import io.mirrorctl.core.env.Env;
@@ -96,6 +97,16 @@ final class SupervisedDevice implements HeldDevice {
   }
 
   @Override
+  public boolean isBusy() throws IOException {
+    return status().filter(now -> now.state().isServing()).isEmpty() || release.hasRequests();
+  }
+
+  @Override
+  public void prepare() {
+    attachments.prepareWorker();
+  }
+
+  @Override
   public List<FileSystemUsage> fileSystems() {
     return find()
         .map(attachment -> FileSystemProbe.fresh(attachment.record(), env))
@@ -142,7 +153,9 @@ final class SupervisedDevice implements HeldDevice {
   @Override
   public void abort() throws IOException {
     if (!isAttachedWithoutFailover()) {
+      DeviceStack stack = release.stack();
       attachments.abort(config.array());
+      stack.discard(this::note);
     }
   }
 }

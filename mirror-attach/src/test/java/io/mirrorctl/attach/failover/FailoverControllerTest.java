@@ -17,6 +17,7 @@ import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.failover.FailoverLease.Checkpoint;
 import io.mirrorctl.nbd.failover.FailoverLease.Phase;
+import io.mirrorctl.nbd.failover.FailoverSettings;
 import io.mirrorctl.nbd.failover.InactiveUnit;
 import io.mirrorctl.node.daemon.FileSystemUsage;
 import io.mirrorctl.node.daemon.FileSystemUsage.Amount;
@@ -42,18 +43,6 @@ class FailoverControllerTest {
   private static final String DB = SERVICES.getFirst();
   private static final String WEB = SERVICES.getLast();
   private static final long LEASE = Duration.ofSeconds(15).toNanos();
-  private static final FailoverConfig CONFIG =
-      new FailoverConfig(
-          "vol",
-          new UUID(3, 4),
-          Path.of("/data"),
-          MOUNT,
-          SERVICES,
-          SERVICES,
-          Optional.empty(),
-          Optional.empty(),
-          new FailoverConfig.Nodes(List.of(), NbdClientTls.DEFAULT),
-          Optional.empty());
 
   @TempDir Path directory;
   private final ModelHost host = new ModelHost();
@@ -66,6 +55,24 @@ class FailoverControllerTest {
 
   @BeforeEach
   void createController() {
+    createController(Optional.of(new FailoverConfig.Mount(Path.of("/data"), MOUNT)));
+  }
+
+  private void createController(Optional<FailoverConfig.Mount> mount) {
+    var config =
+        new FailoverConfig(
+            "vol",
+            new UUID(3, 4),
+            mount,
+            SERVICES,
+            SERVICES,
+            Optional.empty(),
+            Optional.empty(),
+            new FailoverConfig.Nodes(List.of(), NbdClientTls.DEFAULT),
+            Optional.empty(),
+            Optional.empty(),
+            Optional.empty(),
+            0);
     files = new FailoverDirectory(directory);
     Ticker clock =
         new Ticker() {
@@ -76,7 +83,7 @@ class FailoverControllerTest {
         };
     controller =
         new FailoverController(
-            CONFIG, files, host, new Systemd(host), new Log(), clock, Env.system());
+            config, files, host, new Systemd(host), host, new Log(), clock, Env.system());
   }
 
   @AfterEach
@@ -404,6 +411,126 @@ class FailoverControllerTest {
     assertThat(nextReport()).startsWith("failed " + WEB);
   }
 
+  @Test
+  void aRawDeviceNeedsNoMountAndIsKeptWhileSomethingHoldsIt() throws Exception {
+    createController(Optional.empty());
+    assertThat(start()).containsExactly("attach", "start " + GUARD, "start " + DB, "start " + WEB);
+
+    host.busy = true;
+    controller.stop(false);
+    assertThat(nextReport()).isEqualTo("stopFailed process 7");
+    host.busy = false;
+    controller.stop(false);
+    assertThat(nextReport()).isEqualTo("stopped");
+    assertThat(host.takeEvents())
+        .containsExactly("stop " + WEB, "stop " + DB, "stop " + GUARD, "detach");
+  }
+
+  @Test
+  void aUnitThatWaitsForARestartHasNotStarted() throws Exception {
+    host.brokenState = "auto-restart";
+    host.breakUnit(DB);
+    controller.save(checkpoint(Phase.STARTING, 10 * LEASE));
+    controller.start(CLIENT);
+    until(() -> host.hasEvent("start " + DB));
+    awaitQueries(4);
+    assertThat(reports).isEmpty();
+
+    now = ServiceStarter.RESTART_LIMIT.toNanos();
+    assertThat(nextReport()).startsWith("failed " + DB + " did not start");
+    assertThat(host.takeEvents()).doesNotContain("start " + WEB);
+    assertThat(inactive).map(InactiveUnit::unit).containsExactly(WEB);
+  }
+
+  @Test
+  void aUnitThatAnAutomaticRestartRepairsHasStarted() throws Exception {
+    host.brokenState = "auto-restart";
+    host.breakUnit(DB);
+    controller.save(checkpoint(Phase.STARTING, LEASE));
+    controller.start(CLIENT);
+    until(() -> host.hasEvent("start " + DB));
+    host.set("running", DB);
+
+    assertThat(nextReport()).isEqualTo("started");
+  }
+
+  @Test
+  void aChangeTouchesOnlyTheUnitsThatItNames() throws Exception {
+    var _ = start();
+    controller.install(settings(1, DB, "new.service"));
+
+    assertThat(nextReport()).isEqualTo("installed 1");
+    assertThat(host.takeEvents()).containsExactly("stop " + WEB, "start new.service", "store 1");
+    assertThat(files.read(File.UNITS)).contains(DB + "\nnew.service");
+  }
+
+  @Test
+  void aChangeThatFailsIsRevertedWithoutAFailureOfTheServices() throws Exception {
+    var _ = start();
+    controller.install(settings(1, "missing.service"));
+    assertThat(nextReport()).isEqualTo("installFailed no such unit");
+    assertThat(host.takeEvents()).isEmpty();
+
+    host.breakUnit("new.service");
+    controller.install(settings(2, DB, "new.service"));
+    assertThat(nextReport()).startsWith("installFailed new.service did not start");
+    assertThat(host.takeEvents())
+        .containsExactly("stop " + WEB, "start new.service", "start " + WEB);
+    assertThat(host.bound).isEqualTo(SERVICES);
+
+    host.healthy = false;
+    controller.install(withHealth(3));
+    assertThat(nextReport()).isEqualTo("installFailed the health command fails (no response)");
+    assertThat(host.takeEvents()).isEmpty();
+  }
+
+  @Test
+  void aStandbyInstallsAChangeWithoutStartingAnything() throws Exception {
+    controller.save(checkpoint(Phase.STANDBY, 0));
+    controller.install(settings(1, "new.service"));
+
+    assertThat(nextReport()).isEqualTo("installed 1");
+    assertThat(host.takeEvents()).containsExactly("store 1");
+    assertThat(start()).endsWith("start " + GUARD, "start new.service");
+  }
+
+  @Test
+  void aStartNeverUsesSettingsThatHaveChanged() throws Exception {
+    controller.save(checkpoint(Phase.STARTING, LEASE));
+    controller.install(settings(1, "missing.service"));
+    controller.start(CLIENT);
+
+    assertThat(nextReport()).startsWith("installFailed ");
+    assertThat(nextReport())
+        .isEqualTo("failed the changed settings cannot be installed: no such unit");
+    assertThat(host.takeEvents()).containsExactly("attach");
+  }
+
+  @Test
+  void aServiceThatStopsAnsweringHasFailed() throws Exception {
+    var _ = start();
+    controller.install(withHealth(1));
+    assertThat(nextReport()).isEqualTo("installed 1");
+
+    host.healthy = false;
+    until(() -> {
+      now += Duration.ofSeconds(1).toNanos();
+      return !reports.isEmpty();
+    });
+    assertThat(nextReport()).startsWith("failed the health command has not succeeded for 5 s");
+  }
+
+  private static FailoverSettings settings(long revision, String... units) {
+    return new FailoverSettings(
+        Optional.of("/data"), List.of(units), Optional.empty(), Optional.empty(), revision);
+  }
+
+  private static FailoverSettings withHealth(long revision) {
+    var health = new FailoverSettings.Health("ping", Duration.ofSeconds(5));
+    return new FailoverSettings(
+        Optional.of("/data"), SERVICES, Optional.empty(), Optional.of(health), revision);
+  }
+
   private List<String> start() throws IOException, InterruptedException {
     controller.save(checkpoint(Phase.STARTING, LEASE));
     controller.start(CLIENT);
@@ -460,6 +587,16 @@ class FailoverControllerTest {
     @Override
     public void refused(String reason) {
       reports.add("refused");
+    }
+
+    @Override
+    public void installed(FailoverSettings settings) {
+      reports.add("installed " + settings.revision());
+    }
+
+    @Override
+    public void installFailed(FailoverSettings settings, String reason) {
+      reports.add("installFailed " + reason);
     }
   }
 }

@@ -115,6 +115,22 @@ class GuardScriptTest {
   }
 
   @Test
+  void aChangedAddressReplacesTheOldOne() throws Exception {
+    setDeadline(Duration.ofSeconds(1000));
+    var _ = guard("run");
+    await().atMost(Await.DEFAULT_TIMEOUT).until(() -> calls().size() == 2);
+
+    files.write(File.ADDRESS, "192.0.2.51/24 eth1");
+    await().atMost(Await.DEFAULT_TIMEOUT).until(() -> calls().size() == 5);
+    assertThat(calls().get(2)).isEqualTo("ip address delete 2001:db8::50/64 dev eth0");
+    assertThat(calls().get(3)).startsWith("ip address replace 192.0.2.51/32 dev eth1 ");
+
+    files.delete(File.ADDRESS);
+    await().atMost(Await.DEFAULT_TIMEOUT).until(() -> calls().size() == 7);
+    assertThat(calls().get(5)).isEqualTo("ip address delete 192.0.2.51/32 dev eth1");
+  }
+
+  @Test
   void fencingRemovesTheAddressAndKillsTheUnits() throws Exception {
     assertThat(guard("fence").waitFor()).isZero();
 

@@ -2,6 +2,7 @@ package io.mirrorctl.attach.failover;
 
 import io.mirrorctl.attach.AttachmentStatus;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
+import io.mirrorctl.nbd.failover.FailoverSettings;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.FileSystemUsage;
@@ -25,7 +26,7 @@ import java.util.stream.Collectors;
  * A model of the units and the device of one array, which records what is done to them. The
  * scenarios of {@code packaging/try-cluster} run the same cases with a real systemd.
  */
-final class ModelHost implements HostPrograms, HeldDevice {
+final class ModelHost implements HostPrograms, HeldDevice, Installation {
   static final String MOUNT = "data.mount";
   static final String GUARD = "mirrorctl-guard@vol.service";
   static final List<String> SERVICES = List.of("db.service", "web.service");
@@ -44,6 +45,13 @@ final class ModelHost implements HostPrograms, HeldDevice {
 
   volatile String unitPath = "";
   volatile String program = "/bin/true";
+  volatile List<String> bound = SERVICES;
+  volatile boolean hasRequests;
+  volatile boolean healthy = true;
+
+  /** The state in which a broken unit is after its start. */
+  volatile String brokenState = "failed";
+
   volatile boolean stopping;
   volatile int blockedProcesses;
   volatile List<FileSystemUsage> fileSystems = List.of();
@@ -91,6 +99,9 @@ final class ModelHost implements HostPrograms, HeldDevice {
 
   @Override
   public String run(List<String> command) throws IOException {
+    if (command.getFirst().equals("timeout")) {
+      return new ExitResult(healthy ? 0 : 1, "no response").checkedOutput(command);
+    }
     return systemctl(command.subList(1, command.size())).checkedOutput(command);
   }
 
@@ -116,7 +127,7 @@ final class ModelHost implements HostPrograms, HeldDevice {
         String unit = units.getFirst();
         if (!runs(unit)) {
           events.add("start " + unit);
-          set(broken.contains(unit) ? "failed" : "running", unit);
+          set(broken.contains(unit) ? brokenState : "running", unit);
         }
         return new ExitResult(runs(unit) ? 0 : 1, "");
       }
@@ -129,7 +140,8 @@ final class ModelHost implements HostPrograms, HeldDevice {
   }
 
   private void end(String unit, String verb, String subState) {
-    if (runs(unit) && !(unit.equals(MOUNT) && busy)) {
+    if ((runs(unit) || "auto-restart".equals(subStates.get(unit)))
+        && !(unit.equals(MOUNT) && busy)) {
       events.add(verb + " " + unit);
       set(subState, unit);
     }
@@ -178,6 +190,37 @@ final class ModelHost implements HostPrograms, HeldDevice {
       throw new IllegalStateException("a defect");
     }
     return runs(MOUNT);
+  }
+
+  @Override
+  public boolean isBusy() {
+    return hasRequests;
+  }
+
+  @Override
+  public void prepare() {}
+
+  @Override
+  public FailoverConfig prepare(FailoverConfig current, FailoverSettings next) throws IOException {
+    if (next.units().contains("missing.service")) {
+      throw new IOException("no such unit");
+    }
+    return current.with(next, next.units());
+  }
+
+  @Override
+  public List<String> boundUnits(String array) {
+    return bound;
+  }
+
+  @Override
+  public void bind(FailoverConfig config) {
+    bound = config.boundUnits();
+  }
+
+  @Override
+  public synchronized void store(FailoverConfig config) {
+    events.add("store " + config.revision());
   }
 
   @Override

@@ -377,8 +377,8 @@ public final class AttachCommand extends DiskSubcommand {
       Optional<BlankDeviceFormatter> fileSystem,
       Console console)
       throws IOException, InterruptedException {
-    if (directory.isEmpty() || foreground) {
-      throw usage("--failover requires --at DIR, and cannot be combined with --foreground");
+    if (foreground) {
+      throw usage("--failover cannot be combined with --foreground");
     }
     if (AttachmentStateRecord.find(array).filter(AttachmentStateRecord::shared).isPresent()) {
       // Failover replaces only an exclusive attachment, because the other hosts would refuse it.
@@ -389,9 +389,8 @@ public final class AttachCommand extends DiskSubcommand {
             new FailoverAttach(
                 HostSystem.local(),
                 array,
-                directory.get(),
-                mountOptions.orElse(""),
-                failover,
+                failover.settings(directory),
+                mountOptions,
                 via,
                 Optional.of(node().socket()).filter(_ -> nbd.isEmpty()),
                 console,
@@ -400,7 +399,7 @@ public final class AttachCommand extends DiskSubcommand {
     command.run(
         nodes(array, console),
         diskTls().equals(NbdClientTls.DEFAULT),
-        () -> runTrial(array, directory, fileSystem, console));
+        at -> runTrial(array, at, fileSystem, console));
   }
 
   private static ExitCode printAttached(String array, Optional<Path> directory, Console console)

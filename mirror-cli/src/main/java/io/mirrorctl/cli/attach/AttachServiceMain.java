@@ -78,6 +78,7 @@ public final class AttachServiceMain {
         service,
         AttachServiceMain::discover,
         config -> new FailoverIdentity(HostSystem.local(), config, HostName.local()).enrollment(),
+        new FailoverInstallation(HostSystem.local()),
         env);
     Runtime.getRuntime().addShutdownHook(new Thread(() -> onSignal(service), "mirror-shutdown"));
     SystemdNotifier manager = SystemdNotifier.ofEnvironment();

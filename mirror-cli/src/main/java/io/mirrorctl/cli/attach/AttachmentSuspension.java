@@ -139,7 +139,8 @@ public final class AttachmentSuspension implements Closeable {
             ? new FailoverUnits(host, array).config()
             : Optional.empty();
     return held.map(config ->
-            new Effects(true, true, List.of(config.directory().toString()), config.units()))
+            new Effects(
+                true, true, config.settings().directory().stream().toList(), config.units()))
         .orElseGet(() -> new Effects(false, role.isPresent(), List.of(), List.of()));
   }
 

@@ -85,6 +85,21 @@ final class FailoverCluster implements AutoCloseable {
     return run(new FailoverRequest.Read(uuid));
   }
 
+  /** Checks that no node runs release 0.6. Those nodes do not even know this request. */
+  void requireCurrentRelease() throws IOException, InterruptedException {
+    try {
+      var _ = run(new FailoverRequest.CheckRelease(uuid));
+    } catch (CommandException | FailoverCommands.UnavailableException e) {
+      throw e;
+    } catch (IOException e) {
+      var _ = read();
+      throw new CommandException(
+          ExitCode.FAILED,
+          "the nodes run release 0.6, which does not support these failover settings; first run mirrorctl upgrade on all hosts",
+          e);
+    }
+  }
+
   /** Waits briefly, and reads the record again. */
   FailoverView poll() throws IOException, InterruptedException {
     long deadline = env.millis() + OUTAGE_TIMEOUT.toMillis();

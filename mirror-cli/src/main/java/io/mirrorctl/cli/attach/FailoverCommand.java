@@ -1,6 +1,7 @@
 package io.mirrorctl.cli.attach;
 
 import io.mirrorctl.cli.command.base.NodeSubcommand;
+import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Env;
@@ -8,6 +9,7 @@ import io.mirrorctl.nbd.failover.FailoverRecord;
 import io.mirrorctl.nbd.failover.FailoverRecord.Candidate;
 import io.mirrorctl.nbd.failover.FailoverRecord.Holder;
 import io.mirrorctl.nbd.failover.FailoverRequest;
+import io.mirrorctl.nbd.failover.FailoverSettings;
 import io.mirrorctl.nbd.failover.InactiveUnit;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
@@ -16,16 +18,18 @@ import java.util.List;
 import java.util.Optional;
 import java.util.stream.Stream;
 import picocli.CommandLine.Command;
+import picocli.CommandLine.Mixin;
 import picocli.CommandLine.Option;
 import picocli.CommandLine.Parameters;
 
-/** The {@code failover} command, which shows, suspends and resumes an array's failover. */
+/** The {@code failover} command, which shows, changes, suspends and resumes an array's failover. */
 @Command(
     name = "failover",
     description = {
-      "Show, pause or resume the failover of an array.",
+      "Show, change, pause or resume the failover of an array.",
       "The array must have been attached with --failover. Without an option, this command shows"
-          + " the holder and the standbys."
+          + " the holder, the standbys and the settings. A change of the settings applies to all hosts,"
+          + " and restarts no other unit. It is undone if the holder cannot make it."
     })
 public final class FailoverCommand extends NodeSubcommand {
   @Parameters(paramLabel = "NAME", description = "The array.")
@@ -46,10 +50,15 @@ public final class FailoverCommand extends NodeSubcommand {
           "Withdraw a host that is offline for good. On a running host, use detach --forget.")
   private Optional<String> forget;
 
+  @Mixin private FailoverChangeOptions change;
+
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
-    if (Stream.of(pause, resume, forget.isPresent()).filter(given -> given).count() > 1) {
-      throw usage("specify only one of --pause, --resume and --forget");
+    if (Stream.of(pause, resume, forget.isPresent(), change.isGiven())
+            .filter(given -> given)
+            .count()
+        > 1) {
+      throw usage("specify only one of --pause, --resume, --forget and a change of the settings");
     }
     try (var cluster = FailoverCluster.open(array(name), node(), Env.system())) {
       FailoverRecord record = cluster.read();
@@ -59,7 +68,9 @@ public final class FailoverCommand extends NodeSubcommand {
             "%1$s has no failover; to set it up, run mirrorctl attach %1$s --at DIR --failover on each host"
                 .formatted(name));
       }
-      if (pause || resume) {
+      if (change.isGiven()) {
+        record = change(cluster, record, console);
+      } else if (pause || resume) {
         record = cluster.run(new FailoverRequest.Pause(cluster.uuid(), pause));
       } else if (forget.isPresent()) {
         record =
@@ -69,6 +80,19 @@ public final class FailoverCommand extends NodeSubcommand {
       console.print(report(record));
     }
     return ExitCode.DONE;
+  }
+
+  private FailoverRecord change(FailoverCluster cluster, FailoverRecord record, Console console)
+      throws IOException, InterruptedException {
+    FailoverSettings wanted = parseArgument(() -> change.applyTo(record.sharedSettings()));
+    var _ = parseArgument(() -> new FailoverRequest.Configure(cluster.uuid(), wanted.toMap()));
+    return new FailoverChange(
+            HostSystem.local(),
+            name,
+            cluster,
+            text -> console.note("%s: %s", name, text),
+            Env.system())
+        .run(record, wanted);
   }
 
   private String offlineHost(FailoverRecord record, String host) throws CommandException {
@@ -106,12 +130,42 @@ public final class FailoverCommand extends NodeSubcommand {
                 standbys,
                 standbys.isEmpty() ? "none" : String.join(", ", standbys))
             .field("paused", "Takeovers", record.paused(), record.paused() ? "paused" : "allowed");
+    FailoverSettings settings = record.sharedSettings();
+    Optional<String> health = settings.health().map(FailoverSettings.Health::command);
+    report
+        .field(
+            "directory",
+            "Mount point",
+            settings.directory().orElse(null),
+            settings.directory().orElse("none (raw device)"))
+        .field(
+            "units",
+            "Units",
+            settings.units(),
+            settings.units().isEmpty() ? "none" : String.join(", ", settings.units()))
+        .field(
+            "address",
+            "Address",
+            settings.address().orElse(null),
+            settings.address().orElse("none"))
+        .field(
+            "health",
+            "Health",
+            health.orElse(null),
+            settings
+                .health()
+                .map(one -> "%s (timeout %d s)".formatted(one.command(), one.timeout().toSeconds()))
+                .orElse("none"))
+        .data("healthTimeoutSeconds", settings.health().map(one -> one.timeout().toSeconds()));
     for (InactiveUnit unit : record.holder().map(Holder::inactive).orElse(List.of())) {
       report.line(unit.describe());
     }
     for (Candidate host : record.candidates()) {
       host.failure()
           .ifPresent(failure -> report.text("Failure on " + host.host(), failure.reason()));
+      record
+          .obstacle(host)
+          .ifPresent(reason -> report.text("Old settings on " + host.host(), reason));
     }
     return report.build();
   }

@@ -46,8 +46,12 @@ record FailoverIdentity(HostSystem host, FailoverConfig config, String kernelNam
         config.uuid(),
         config.array(),
         name.orElse(kernelName),
-        config.settings(),
-        Optional.of(new HostProfile(name.map(_ -> kernelName), options)));
+        config.settings().toMap(),
+        Optional.of(
+            new HostProfile(
+                name.map(_ -> kernelName),
+                options,
+                Optional.of(new HostProfile.Adoption(config.revision(), Optional.empty())))));
   }
 
   private Optional<String> clusterName() {

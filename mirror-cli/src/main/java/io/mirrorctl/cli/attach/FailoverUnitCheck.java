@@ -11,6 +11,7 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.LinkedHashSet;
 import java.util.List;
+import java.util.Optional;
 import java.util.Set;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
@@ -20,7 +21,7 @@ import java.util.regex.Pattern;
  *
  * @param directory the mount point, whose contents may be unavailable during the check
  */
-record FailoverUnitCheck(Systemd systemd, Path directory) {
+record FailoverUnitCheck(Systemd systemd, Optional<Path> directory) {
   private static final String[] PROPERTIES = {
     "LoadState", "UnitFileState", "Triggers", "TriggeredBy", "ConsistsOf", "Accept"
   };
@@ -33,7 +34,17 @@ record FailoverUnitCheck(Systemd systemd, Path directory) {
    * @param listed the units that the user has listed
    * @param bound those units, and the ones that they activate or consist of
    */
-  record Result(List<String> listed, List<String> bound) {}
+  record Result(List<String> listed, List<String> bound) {
+    /** Checks that the names of the cluster's settings are no aliases on this host. */
+    void requireListed(List<String> names) throws CommandException {
+      if (!listed.equals(names)) {
+        throw new CommandException(
+            ExitCode.FAILED,
+            "the units %s are called %s on this host; use those names"
+                .formatted(String.join(", ", names), String.join(", ", listed)));
+      }
+    }
+  }
 
   /**
    * Checks the units, and reports all problems together.
@@ -78,7 +89,7 @@ record FailoverUnitCheck(Systemd systemd, Path directory) {
       }
     }
     if (!problems.isEmpty()) {
-      throw new CommandException(ExitCode.FAILED, "--start: " + String.join(". ", problems));
+      throw new CommandException(ExitCode.FAILED, String.join(". ", problems));
     }
     return new Result(List.copyOf(listed), List.copyOf(bound));
   }
@@ -139,8 +150,11 @@ record FailoverUnitCheck(Systemd systemd, Path directory) {
 
   /** A path may lead onto the array, directly or through a link. */
   private boolean isMissing(Path path) {
+    if (directory.isEmpty()) {
+      return false; // Any directory may be one that an earlier unit mounts.
+    }
     for (Path part = path; part != null; part = part.getParent()) {
-      if (part.equals(directory) || Files.isSymbolicLink(part)) {
+      if (directory.equals(Optional.of(part)) || Files.isSymbolicLink(part)) {
         return false;
       }
     }

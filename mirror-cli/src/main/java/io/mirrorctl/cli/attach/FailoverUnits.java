@@ -67,34 +67,48 @@ record FailoverUnits(HostSystem host, String array) {
    * @throws IllegalArgumentException if systemd cannot represent a value
    */
   Map<String, String> plan(FailoverConfig config, String mountOptions) {
+    Map<String, String> files = new LinkedHashMap<>();
+    config
+        .mount()
+        .ifPresent(mount -> {
+          files.put(UNIT_DIRECTORY + mount.unit(), mountUnit(mount, mountOptions));
+          files.put(
+              UNIT_DIRECTORY + FailoverConfig.guardUnit(array) + DROP_IN, boundTo(mount.unit()));
+        });
+    files.putAll(serviceDropIns(config));
+    return files;
+  }
+
+  private String mountUnit(FailoverConfig.Mount mount, String mountOptions) {
+    Path runtime = FailoverDirectory.of(array).path();
+    return header()
+        + """
+        [Unit]
+        Description=File system on the mirrorctl array %1$s
+        After=%2$s
+        # Only the host that holds the array has this file.
+        AssertPathExists=%3$s/deadline
+
+        [Mount]
+        What=/run/mirrorctl/attach/%1$s/device
+        Where=%4$s
+        Options=%5$s
+        # Unmounting writes back all cached data, and may have to wait for other hosts to reboot.
+        TimeoutSec=10min
+        """
+            .formatted(
+                array,
+                FailoverConfig.candidateUnit(array),
+                runtime,
+                SystemdUnitEscaper.value(mount.directory().toString()),
+                SystemdUnitEscaper.value(
+                    "_netdev,nofail" + (mountOptions.isEmpty() ? "" : "," + mountOptions)));
+  }
+
+  private Map<String, String> serviceDropIns(FailoverConfig config) {
     String guard = FailoverConfig.guardUnit(array);
     Path runtime = FailoverDirectory.of(array).path();
     Map<String, String> files = new LinkedHashMap<>();
-    files.put(
-        UNIT_DIRECTORY + config.mountUnit(),
-        header()
-            + """
-            [Unit]
-            Description=File system on the mirrorctl array %1$s
-            After=%2$s
-            # Only the host that holds the array has this file.
-            AssertPathExists=%3$s/deadline
-
-            [Mount]
-            What=/run/mirrorctl/attach/%1$s/device
-            Where=%4$s
-            Options=%5$s
-            # Unmounting writes back all cached data, and may have to wait for other hosts to reboot.
-            TimeoutSec=10min
-            """
-                .formatted(
-                    array,
-                    FailoverConfig.candidateUnit(array),
-                    runtime,
-                    SystemdUnitEscaper.value(config.directory().toString()),
-                    SystemdUnitEscaper.value(
-                        "_netdev,nofail" + (mountOptions.isEmpty() ? "" : "," + mountOptions))));
-    files.put(UNIT_DIRECTORY + guard + DROP_IN, boundTo(config.mountUnit()));
     for (String unit : config.boundUnits()) {
       files.put(
           UNIT_DIRECTORY + unit + DROP_IN,
@@ -118,7 +132,10 @@ record FailoverUnits(HostSystem host, String array) {
   /** Returns the mount options that were passed to {@link #plan} for the installed units. */
   Optional<String> mountOptions(FailoverConfig config) throws IOException {
     String prefix = "Options=_netdev,nofail,";
-    return host.read(UNIT_DIRECTORY + config.mountUnit())
+    if (config.mount().isEmpty()) {
+      return Optional.empty();
+    }
+    return host.read(UNIT_DIRECTORY + config.mount().get().unit())
         .orElse("")
         .lines()
         .filter(line -> line.startsWith(prefix))
@@ -139,8 +156,20 @@ record FailoverUnits(HostSystem host, String array) {
       throws IOException {
     Optional<FailoverConfig> installed = config();
     if (installed.isPresent() && !hasSameSettings(installed.get(), config)) {
-      throw otherSettings(FailoverConfig.file(array), header());
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "this host already has failover for %1$s with other options. To change the units, the address or the health command, see mirrorctl failover --help. For other changes, first run mirrorctl detach %1$s --forget"
+              .formatted(array));
     }
+    checkFiles(plan, replaced);
+  }
+
+  /** Checks that the units of changed settings can be bound to the guard. */
+  void checkBindable(FailoverConfig config) throws IOException {
+    checkFiles(serviceDropIns(config), installedUnitFiles());
+  }
+
+  private void checkFiles(Map<String, String> plan, List<String> replaced) throws IOException {
     for (Map.Entry<String, String> file : plan.entrySet()) {
       Optional<String> text = host.read(file.getKey());
       if (text.isPresent()
@@ -160,6 +189,12 @@ record FailoverUnits(HostSystem host, String array) {
   }
 
   private CommandException otherSettings(String file, String text) {
+    if (file.endsWith(DROP_IN) && !text.startsWith(header())) {
+      return new CommandException(
+          ExitCode.PROTECTED,
+          "%s already fails over with another array, which the first line of %s names. A service has one volume, so that its snapshots are consistent; for several file systems, put LVM on that volume"
+              .formatted(unitOf(file), file));
+    }
     return new CommandException(
         ExitCode.PROTECTED,
         "%s exists with other settings, so it was not overwritten; %s"
@@ -177,13 +212,43 @@ record FailoverUnits(HostSystem host, String array) {
    */
   void write(FailoverConfig config, Map<String, String> plan, Consumer<String> notes)
       throws IOException {
-    if (!exists()) {
-      new SystemdMountConfig(host, array).protect(config.directory(), notes);
+    if (!exists() && config.mount().isPresent()) {
+      new SystemdMountConfig(host, array).protect(config.mount().get().directory(), notes);
     }
-    write(FailoverConfig.file(array), header() + config.encode(), notes);
+    store(config, notes);
     for (Map.Entry<String, String> file : plan.entrySet()) {
       write(file.getKey(), file.getValue(), notes);
     }
+  }
+
+  void store(FailoverConfig config, Consumer<String> notes) throws IOException {
+    write(FailoverConfig.file(array), header() + config.encode(), notes);
+  }
+
+  /** Returns the units that have a drop-in which binds them to the guard. */
+  List<String> boundUnits() throws IOException {
+    return installedUnitFiles().stream()
+        .filter(file -> file.endsWith(DROP_IN))
+        .map(FailoverUnits::unitOf)
+        .filter(unit -> !unit.equals(FailoverConfig.guardUnit(array)))
+        .toList();
+  }
+
+  private static String unitOf(String dropIn) {
+    return dropIn.substring(UNIT_DIRECTORY.length(), dropIn.length() - DROP_IN.length());
+  }
+
+  /** Binds exactly the units of a configuration to the guard. */
+  void bind(FailoverConfig config, Consumer<String> notes) throws IOException {
+    for (Map.Entry<String, String> file : serviceDropIns(config).entrySet()) {
+      write(file.getKey(), file.getValue(), notes);
+    }
+    for (String unit : boundUnits()) {
+      if (!config.boundUnits().contains(unit)) {
+        delete(UNIT_DIRECTORY + unit + DROP_IN, notes);
+      }
+    }
+    host.systemd().run("daemon-reload");
   }
 
   private void write(String file, String text, Consumer<String> notes) throws IOException {
@@ -209,13 +274,6 @@ record FailoverUnits(HostSystem host, String array) {
           new SystemdMountConfig(host, array)
               .unprotect(line.substring("Where=".length()).replace("%%", "%"), notes));
       delete(file, notes);
-      if (file.endsWith(DROP_IN)) {
-        try {
-          Files.delete(host.path(file).getParent());
-        } catch (DirectoryNotEmptyException e) {
-          // The unit has other drop-ins.
-        }
-      }
     }
     delete(FailoverConfig.file(array), notes);
     new FailoverDirectory(host.path(FailoverDirectory.of(array).path().toString()))
@@ -226,6 +284,13 @@ record FailoverUnits(HostSystem host, String array) {
   private void delete(String file, Consumer<String> notes) throws IOException {
     SizeLimitedFileIo.delete(host.path(file));
     notes.accept("removed " + file);
+    if (file.endsWith(DROP_IN)) {
+      try {
+        Files.delete(host.path(file).getParent());
+      } catch (DirectoryNotEmptyException e) {
+        // The unit has other drop-ins.
+      }
+    }
   }
 
   /** The files are found by their first line, so that a damaged configuration can be removed. */

@@ -23,7 +23,7 @@ import picocli.CommandLine.Parameters;
 @Command(
     name = "move",
     description = {
-      "Move an array's mount and services to another host.",
+      "Move an array and its services to another host.",
       "The array must have been attached with --failover. The destination is checked before"
           + " anything stops, and the command waits until the services run there. Interrupting"
           + " the command does not cancel the move."
@@ -41,7 +41,7 @@ public final class MoveCommand extends NodeSubcommand {
   @Option(
       names = "--force",
       description =
-          "Kill the programs that keep the file system busy. Without this option, they make the"
+          "Kill the programs that keep the array busy. Without this option, they make the"
               + " move fail, and the services start again where they were.")
   private boolean force;
 

@@ -10,12 +10,14 @@ import io.mirrorctl.cli.host.FakeSystemd;
 import io.mirrorctl.cli.host.SystemdUnitEscaper;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.failover.FailoverSettings;
 import io.mirrorctl.nbd.failover.HostProfile;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -50,7 +52,7 @@ class FailoverUnitsTest {
 
     assertThat(system.files()).isEqualTo(installed);
     assertThat(units.config()).contains(config);
-    assertThat(read(config.mountUnit())).contains("Where=/srv/a-b 5%%ä\n");
+    assertThat(read(config.mount().orElseThrow().unit())).contains("Where=/srv/a-b 5%%ä\n");
     assertThat(read("mirrorctl-guard@vol.service.d/mirrorctl-failover.conf"))
         .contains("BindsTo=srv-a\\x2db\\x205\\x25\\xc3\\xa4.mount\n");
     assertThat(read("web.socket.d/mirrorctl-failover.conf"))
@@ -87,8 +89,56 @@ class FailoverUnitsTest {
 
     assertThat(enrollment.host()).isEqualTo("h1");
     assertThat(enrollment.profile())
-        .contains(new HostProfile(Optional.of("db1"), List.of("--mount-options", "noatime")));
+        .contains(
+            new HostProfile(
+                Optional.of("db1"),
+                List.of("--mount-options", "noatime"),
+                Optional.of(new HostProfile.Adoption(0, Optional.empty()))));
     assertThat(new FailoverIdentity(system.host, old, "db1").enrollment().host()).isEqualTo("db1");
+  }
+
+  @Test
+  void aSecondVolumeForAServiceIsRefusedWithTheAlternative() throws IOException {
+    install(units, config("vol", "/data", "db.service"));
+
+    assertThatThrownBy(() ->
+            install(new FailoverUnits(system.host, "log"), config("log", "/log", "db.service")))
+        .hasMessageContainingAll("db.service already fails over", "LVM");
+  }
+
+  @Test
+  void aRawDeviceHasOnlyDropInsAndFollowsAChange() throws IOException {
+    FailoverConfig config = config("vol", "", "open.service", "srv.mount");
+    install(units, config);
+    assertThat(units.boundUnits()).containsExactlyInAnyOrder("open.service", "srv.mount");
+    assertThat(system.files()).hasSize(3);
+
+    var health = new FailoverSettings.Health(" test \"$a\" = 'ä#\\'", Duration.ofSeconds(7));
+    List<String> names = List.of("open.service", "vm.service");
+    FailoverConfig next =
+        config.with(
+            new FailoverSettings(Optional.empty(), names, Optional.empty(), Optional.of(health), 3),
+            names);
+    units.bind(next, _ -> {});
+    units.store(next, _ -> {});
+
+    assertThat(units.config()).contains(next);
+    assertThat(FailoverSettings.of(next.settings().toMap())).isEqualTo(next.settings());
+    assertThat(units.boundUnits()).containsExactlyInAnyOrderElementsOf(names);
+    assertThat(system.host.path(UNITS + "srv.mount.d")).doesNotExist();
+    units.remove(_ -> {});
+    assertThat(system.files()).isEmpty();
+  }
+
+  @Test
+  void unitNamesFromTheClusterAreChecked() {
+    var next =
+        new FailoverSettings(
+            Optional.empty(), List.of("../../x.service"), Optional.empty(), Optional.empty(), 1);
+
+    assertThatThrownBy(() -> new FailoverInstallation(system.host).prepare(config("vol", ""), next))
+        .isInstanceOf(IOException.class)
+        .hasMessageContaining("not the name of a systemd unit");
   }
 
   @Test
@@ -110,17 +160,18 @@ class FailoverUnitsTest {
         "db@",
         "db@.service",
         "multi-user.target",
+        "data.mount",
         "mirrorctl@node",
         "mirrorctl-guard@vol"
       })
   void unsuitableUnitNamesAreRefused(String name) {
-    assertThatIllegalArgumentException().isThrownBy(() -> FailoverOptions.unitName(name));
+    assertThatIllegalArgumentException().isThrownBy(() -> FailoverOptions.unitName(name, false));
   }
 
   @Test
   void aNameWithoutATypeIsAService() {
-    assertThat(FailoverOptions.unitName("php8.2-fpm")).isEqualTo("php8.2-fpm.service");
-    assertThat(FailoverOptions.unitName("web.socket")).isEqualTo("web.socket");
+    assertThat(FailoverOptions.unitName("php8.2-fpm", false)).isEqualTo("php8.2-fpm.service");
+    assertThat(FailoverOptions.unitName("web.socket", false)).isEqualTo("web.socket");
   }
 
   private void assertProtected(FailoverUnits target, FailoverConfig config) {
@@ -143,8 +194,10 @@ class FailoverUnitsTest {
     return new FailoverConfig(
         array,
         new UUID(1, 2),
-        Path.of(directory),
-        SystemdUnitEscaper.mountUnit(Path.of(directory)),
+        Optional.of(directory)
+            .filter(text -> !text.isEmpty())
+            .map(Path::of)
+            .map(path -> new FailoverConfig.Mount(path, SystemdUnitEscaper.mountUnit(path))),
         List.of(services),
         List.of(services),
         Optional.of(ServiceAddress.parse("192.0.2.50/24")),
@@ -152,6 +205,9 @@ class FailoverUnitsTest {
         new FailoverConfig.Nodes(
             List.of(NbdUri.parse("nbd://h1/vol"), NbdUri.parse("nbd://h2/vol")),
             NbdClientTls.DEFAULT),
-        Optional.of(Path.of("/run/mirrorctl/node.sock")));
+        Optional.of(Path.of("/run/mirrorctl/node.sock")),
+        Optional.empty(),
+        Optional.empty(),
+        0);
   }
 }

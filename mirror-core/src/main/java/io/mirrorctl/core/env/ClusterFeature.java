@@ -13,7 +13,9 @@ public enum ClusterFeature {
   ACCESS("access"),
 
   /** Snapshots whose records list the pools in which copies are being built. */
-  BUILDS("builds");
+  BUILDS("builds"),
+  /** Failover of a raw device, health commands, and settings that change. */
+  SERVICES("services");
 
   private final String key;
 

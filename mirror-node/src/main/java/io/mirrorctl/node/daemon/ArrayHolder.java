@@ -4,6 +4,7 @@ import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
 import com.fasterxml.jackson.annotation.JsonSetter;
 import com.fasterxml.jackson.annotation.Nulls;
 import io.mirrorctl.nbd.failover.FailoverRecord;
+import io.mirrorctl.nbd.failover.FailoverSettings;
 import io.mirrorctl.nbd.failover.FailoverView;
 import io.mirrorctl.nbd.failover.InactiveUnit;
 import java.time.Instant;
@@ -107,6 +108,7 @@ public record ArrayHolder(
       return new ArrayHolder(attachedBy, Optional.empty(), List.of());
     }
     FailoverRecord record = view.get().record();
+    FailoverSettings settings = record.sharedSettings();
     Optional<FailoverRecord.Holder> holder =
         record.holder().filter(_ -> !view.get().holderSilent());
     Optional<String> leaseHolder = holder.map(FailoverRecord.Holder::host);
@@ -135,9 +137,9 @@ public record ArrayHolder(
                 standbys,
                 unavailable,
                 record.lastMove().map(ArrayHolder::move),
-                record.directory(),
-                record.address(),
-                record.units().stream().map(unit -> service(unit, inactive, state)).toList())),
+                settings.directory(),
+                settings.address(),
+                settings.units().stream().map(unit -> service(unit, inactive, state)).toList())),
         List.of());
   }
 

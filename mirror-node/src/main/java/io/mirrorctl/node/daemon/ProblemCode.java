@@ -394,6 +394,12 @@ public enum ProblemCode {
       null,
       "A failover host does not stand by, for example because it was reinstalled.",
       "Run the `attach --failover` command that `status` prints on that host."),
+  FAILOVER_OLD_SETTINGS(
+      Severity.WARNING,
+      Scope.ARRAY,
+      null,
+      "A failover host has not installed a change of the settings, so it cannot take over.",
+      "Remove the cause on that host, for example by installing the service. It then follows automatically."),
   FAILOVER_PAUSED(
       Severity.WARNING,
       Scope.ARRAY,

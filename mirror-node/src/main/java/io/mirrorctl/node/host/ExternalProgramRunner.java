@@ -61,7 +61,8 @@ public final class ExternalProgramRunner {
       this.output = output;
     }
 
-    String output() {
+    /** Returns the standard output and standard error of the program. */
+    public String output() {
       return output;
     }
   }

@@ -45,6 +45,16 @@ public interface FailoverHost {
    */
   void abort(String reason);
 
+  /**
+   * Installs changed settings. This supersedes no action. Services that run change only as far as
+   * necessary, and from now on, no start uses the earlier settings. The host reports the result
+   * with {@link FailoverLease#installed} or {@link FailoverLease#installFailed}.
+   */
+  void install(FailoverSettings settings);
+
+  /** Prepares what shortens a start, because the holder is silent. It must not touch the array. */
+  default void expectTakeover() {}
+
   /** Returns whether this host may become the holder, which it may not while it shuts down. */
   default boolean mayAcquire() {
     return true;

@@ -102,14 +102,16 @@ public final class FailoverLease {
 
   private record Departure(Intent intent, CompletableFuture<Void> done) {}
 
-  private final Enrollment enrollment;
   private final FailoverHost host;
   private final Ticker clock;
   private final Loop loop;
   private final Env env;
   private final Runnable sendSoon;
   private final long run;
+  private final HolderWatch holderWatch;
 
+  private Enrollment enrollment;
+  private long latestRevision;
   private UUID client;
   private Phase phase;
   private long deadlineNanos;
@@ -148,6 +150,8 @@ public final class FailoverLease {
       Env env,
       Runnable sendSoon) {
     this.enrollment = enrollment;
+    this.latestRevision = enrollment.revision();
+    this.holderWatch = new HolderWatch(clock);
     this.host = host;
     this.clock = clock;
     this.loop = loop;
@@ -229,6 +233,17 @@ public final class FailoverLease {
   /** Reports which of the started units do not run now. This moves nothing. */
   public void inactive(List<InactiveUnit> units) {
     loop.execute(() -> inactive = units);
+  }
+
+  /** Reports that the settings of {@link FailoverHost#install} are in effect and stored. */
+  public void installed(FailoverSettings settings) {
+    report(() -> enrollment = enrollment.with(settings.toMap(), Optional.empty()));
+  }
+
+  /** Reports that this host keeps its earlier settings. It then cannot acquire the array. */
+  public void installFailed(FailoverSettings settings, String reason) {
+    var obstacle = Optional.of(new HostProfile.Obstacle(settings.revision(), reason));
+    report(() -> enrollment = enrollment.with(enrollment.settings(), obstacle));
   }
 
   /** Reports that a node has refused the attachment permanently. */
@@ -332,11 +347,14 @@ public final class FailoverLease {
     return phase == Phase.LEFT;
   }
 
-  /** Returns whether this host waits for another host's step of a move. */
+  /** Returns whether this host waits for another host's step of a move, or for a lease to end. */
   boolean isWaitingForMove() {
-    return move.filter(planned ->
-            phase == Phase.STANDBY ? planned.to().equals(enrollment.host()) : !planned.accepted())
-        .isPresent();
+    return (phase == Phase.STANDBY && holderWatch.isTakeoverDue())
+        || move.filter(planned ->
+                phase == Phase.STANDBY
+                    ? planned.to().equals(enrollment.host())
+                    : !planned.accepted())
+            .isPresent();
   }
 
   /** Returns the heartbeat to send now. A host that is aborting lets its lease run out instead. */
@@ -357,7 +375,7 @@ public final class FailoverLease {
             failure,
             failedMove,
             release,
-            phase == Phase.RUNNING ? inactive : List.of()));
+            phase == Phase.RUNNING || phase == Phase.FAILED ? inactive : List.of()));
   }
 
   private Intent intent() {
@@ -382,8 +400,12 @@ public final class FailoverLease {
       return;
     }
     FailoverRecord record = view.record();
+    followSettings(record);
     if (phase == Phase.STANDBY) {
       move = record.move();
+      if (holderWatch.observe(record)) {
+        host.expectTakeover();
+      }
       if (committed && record.heldBy(client)) {
         acquire(sent, record);
       }
@@ -404,6 +426,15 @@ public final class FailoverLease {
               .map(other -> other.host() + " has taken over " + enrollment.name())
               .orElse(
                   "the cluster no longer lists this host as the holder of " + enrollment.name()));
+    }
+  }
+
+  /** This precedes a renewal, which would let a lapsed holder restart with its old settings. */
+  private void followSettings(FailoverRecord record) {
+    FailoverSettings settings = record.sharedSettings();
+    if (settings.revision() > latestRevision) {
+      latestRevision = settings.revision();
+      host.install(settings);
     }
   }
 

@@ -27,7 +27,7 @@ import java.util.Optional;
  * <p>Threading: the public methods may be called from any thread and never block.
  */
 public final class FailoverLeases implements AutoCloseable {
-  /** The interval between rounds while a move waits for another host. */
+  /** The interval between rounds while a move waits for another host, or a takeover is due. */
   private static final Duration MOVE_INTERVAL = Duration.ofMillis(100);
 
   private final Ticker clock;

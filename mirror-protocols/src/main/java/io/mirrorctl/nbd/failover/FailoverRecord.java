@@ -3,7 +3,6 @@ package io.mirrorctl.nbd.failover;
 import com.fasterxml.jackson.annotation.JsonInclude;
 import com.fasterxml.jackson.annotation.JsonSetter;
 import com.fasterxml.jackson.annotation.Nulls;
-import com.google.common.base.Splitter;
 import com.google.common.collect.ImmutableSortedMap;
 import java.time.Instant;
 import java.util.ArrayList;
@@ -20,7 +19,7 @@ import java.util.UUID;
  * <p>This record is stored as JSON, so a method named {@code isX} or {@code getX} would add a key.
  *
  * @param name the array's name, or an empty string if no host has enrolled yet
- * @param settings the options on which all candidates must agree
+ * @param settings the stored form of the {@link FailoverSettings}
  * @param term the number of holders so far
  * @param renewals a counter that changes with every renewal of the lease
  * @param vacancy why there is no holder; empty if there is one, or if there has never been one
@@ -120,6 +119,11 @@ public record FailoverRecord(
     /** Returns the kernel's host name, unless that is what identifies this entry. */
     public Optional<String> kernelName() {
       return profile.flatMap(HostProfile::kernelName);
+    }
+
+    /** Returns empty for a supervisor of release 0.6. */
+    public Optional<HostProfile.Adoption> adoption() {
+      return profile.flatMap(HostProfile::adoption);
     }
 
     /** Returns whether this host leaves the array to others because of a recent failure. */
@@ -223,23 +227,23 @@ public record FailoverRecord(
     return candidate(name).or(() -> matches.stream().findFirst().filter(_ -> matches.size() == 1));
   }
 
-  /** Returns the mount point. */
-  public Optional<String> directory() {
-    return setting("--at");
+  /** Returns the settings that the candidates share. */
+  public FailoverSettings sharedSettings() {
+    return FailoverSettings.of(settings);
   }
 
-  /** Returns the service address with its prefix length. */
-  public Optional<String> address() {
-    return setting("--address");
+  /** Returns whether a host has installed the latest change of the settings. */
+  public boolean isUpToDate(Candidate host) {
+    return host.adoption().map(HostProfile.Adoption::installed).orElse(0L)
+        >= FailoverSettings.revisionOf(settings);
   }
 
-  /** Returns the units that the holder starts, in their order. */
-  public List<String> units() {
-    return setting("--start").map(Splitter.on(' ')::splitToList).orElse(List.of());
-  }
-
-  private Optional<String> setting(String option) {
-    return Optional.ofNullable(settings.get(option)).filter(value -> !value.isEmpty());
+  /** Returns why a host cannot install the latest change of the settings, if it has said so. */
+  public Optional<String> obstacle(Candidate host) {
+    return host.adoption()
+        .flatMap(HostProfile.Adoption::obstacle)
+        .filter(one -> one.revision() == FailoverSettings.revisionOf(settings))
+        .map(HostProfile.Obstacle::reason);
   }
 
   /**
@@ -247,21 +251,26 @@ public record FailoverRecord(
    * host's own options are unknown, it gets only the mount options of another candidate.
    */
   public List<String> attachArguments(String host) {
-    List<String> words = new ArrayList<>();
-    directory().ifPresent(path -> words.addAll(List.of("--at", path)));
-    words.add("--failover");
-    units().forEach(unit -> words.addAll(List.of("--start", unit)));
-    address().ifPresent(cidr -> words.addAll(List.of("--address", cidr)));
-    candidate(host)
+    List<String> words = new ArrayList<>(sharedSettings().arguments());
+    words.addAll(optionsFor(host));
+    return words;
+  }
+
+  /** Returns the mount options among the {@link #attachArguments} of a host. */
+  public Optional<String> mountOptions(String host) {
+    return HostProfile.mountOptions(optionsFor(host)).stream().skip(1).findFirst();
+  }
+
+  private List<String> optionsFor(String host) {
+    return candidate(host)
         .flatMap(Candidate::profile)
         .map(HostProfile::options)
         .or(() ->
             candidates().stream()
                 .flatMap(one -> one.profile().stream())
                 .findFirst()
-                .map(HostProfile::mountOptions))
-        .ifPresent(words::addAll);
-    return words;
+                .map(other -> HostProfile.mountOptions(other.options())))
+        .orElse(List.of());
   }
 
   /** Returns the candidates to which the array could move now. */
@@ -272,7 +281,7 @@ public record FailoverRecord(
   /** Returns the candidates that could replace a lost holder, if takeovers were not paused. */
   public List<Candidate> successors() {
     return hosts.stream()
-        .filter(one -> one.state() == State.ONLINE && one.served())
+        .filter(one -> one.state() == State.ONLINE && one.served() && isUpToDate(one))
         .filter(one -> holder.filter(now -> now.host().equals(one.host())).isEmpty())
         .toList();
   }

@@ -37,6 +37,8 @@ public sealed interface FailoverReply {
     /** The destination is the holder. */
     ALREADY_THERE,
     /** The destination cannot take the array now, or no candidate can. */
-    NO_STANDBY
+    NO_STANDBY,
+    /** A node or a supervisor of release 0.6 is in the way. */
+    EARLIER_RELEASE
   }
 }

@@ -28,6 +28,8 @@ import java.util.UUID;
   @JsonSubTypes.Type(value = FailoverRequest.Withdraw.class, name = "withdraw"),
   @JsonSubTypes.Type(value = FailoverRequest.Move.class, name = "move"),
   @JsonSubTypes.Type(value = FailoverRequest.Pause.class, name = "pause"),
+  @JsonSubTypes.Type(value = FailoverRequest.Configure.class, name = "configure"),
+  @JsonSubTypes.Type(value = FailoverRequest.CheckRelease.class, name = "check-release"),
   @JsonSubTypes.Type(value = FailoverRequest.Heartbeat.class, name = "heartbeat")
 })
 public sealed interface FailoverRequest {
@@ -59,11 +61,25 @@ public sealed interface FailoverRequest {
           !host.isEmpty() && Math.max(host.length(), name.length()) <= MAX_NAME_CHARS,
           "the names of the host and the array must have 1 to %s characters",
           MAX_NAME_CHARS);
-      settings = ImmutableSortedMap.copyOf(settings);
+      settings = checkedCopy(settings);
+    }
+
+    private static Map<String, String> checkedCopy(Map<String, String> settings) {
       checkArgument(
           settings.toString().length() <= MAX_SETTINGS_CHARS,
           "the failover settings may have at most %s characters",
           MAX_SETTINGS_CHARS);
+      return ImmutableSortedMap.copyOf(settings);
+    }
+
+    long revision() {
+      return FailoverSettings.revisionOf(settings);
+    }
+
+    /** Returns the enrollment of a host that has the given settings. */
+    Enrollment with(Map<String, String> next, Optional<HostProfile.Obstacle> obstacle) {
+      var adoption = new HostProfile.Adoption(FailoverSettings.revisionOf(next), obstacle);
+      return new Enrollment(array, name, host, next, profile.map(own -> own.with(adoption)));
     }
   }
 
@@ -91,6 +107,31 @@ public sealed interface FailoverRequest {
 
   /** Suspends takeovers, or resumes them and clears all failures. */
   record Pause(UUID array, boolean paused) implements FailoverRequest {}
+
+  /**
+   * Changes the settings, and requires what {@link CheckRelease} does.
+   *
+   * @param settings the {@link FailoverSettings}, with the revision that follows the record's
+   */
+  record Configure(UUID array, Map<String, String> settings) implements FailoverRequest {
+    public Configure {
+      settings = Enrollment.checkedCopy(settings);
+    }
+  }
+
+  /** Reads the record, and is refused while the cluster has a node of release 0.6. */
+  record CheckRelease(UUID array) implements FailoverRequest {}
+
+  /**
+   * A request of a peer that has not proven to be a host of the cluster. It cannot choose what
+   * other hosts run. Only the node creates this form, so it has no encoding.
+   */
+  record FromOutside(FailoverRequest request) implements FailoverRequest {
+    @Override
+    public UUID array() {
+      return request.array();
+    }
+  }
 
   /** What the sender of a heartbeat wants. */
   enum Intent {
@@ -124,7 +165,8 @@ public sealed interface FailoverRequest {
    * @param failure a failure that is not known to be recorded yet
    * @param failedMove the last move for which the host could not release the array
    * @param release the reason for a release
-   * @param inactive the units that do not run, although the host has started them
+   * @param inactive the units that do not run, although the host has started them; after a failure,
+   *     those that it has stopped as a result
    */
   record Heartbeat(
       Enrollment enrollment,
@@ -175,7 +217,7 @@ public sealed interface FailoverRequest {
       release = release.map(reason -> new Reason(reason.cause(), oneLine(reason.detail())));
     }
 
-    private static String oneLine(String text) {
+    static String oneLine(String text) {
       return Ascii.truncate(
           CharMatcher.javaIsoControl().replaceFrom(text, ' '), MAX_TEXT_CHARS, "...");
     }

@@ -52,6 +52,7 @@ public final class FailoverRules {
 
   private final FailoverObserver observer;
   private final Map<String, Candidate> hosts = new TreeMap<>();
+  private final boolean isFromHost;
   private String name;
   private Map<String, String> settings;
   private long term;
@@ -63,7 +64,8 @@ public final class FailoverRules {
   private Optional<FailedMove> failedMove;
   private Optional<Handover> lastMove;
 
-  private FailoverRules(FailoverObserver observer) {
+  private FailoverRules(FailoverObserver observer, boolean isFromHost) {
+    this.isFromHost = isFromHost;
     this.observer = observer;
     FailoverRecord record = observer.record();
     name = record.name();
@@ -97,7 +99,7 @@ public final class FailoverRules {
 
   /** Returns the observed record with the changes that are due to the passing of time. */
   static FailoverRecord afterExpiry(FailoverObserver observer) {
-    return new FailoverRules(observer).draft();
+    return new FailoverRules(observer, false).draft();
   }
 
   /**
@@ -110,11 +112,20 @@ public final class FailoverRules {
   public static Optional<FailoverRecord> apply(
       FailoverObserver observer, FailoverRequest request, boolean served, Instant now)
       throws RuleViolation {
-    var rules = new FailoverRules(observer);
+    return apply(new FailoverRules(observer, true), request, served, now);
+  }
+
+  private static Optional<FailoverRecord> apply(
+      FailoverRules rules, FailoverRequest request, boolean served, Instant now)
+      throws RuleViolation {
     switch (request) {
-      case FailoverRequest.Read _ -> {
+      case FailoverRequest.Read _, FailoverRequest.CheckRelease _ -> {
         return Optional.empty();
       }
+      case FailoverRequest.FromOutside(FailoverRequest inner) -> {
+        return apply(new FailoverRules(rules.observer, false), inner, served, now);
+      }
+      case FailoverRequest.Configure(var _, Map<String, String> next) -> rules.configure(next);
       case Heartbeat beat -> {
         return rules.heartbeat(beat, served, now) ? Optional.of(rules.draft()) : Optional.empty();
       }
@@ -155,6 +166,9 @@ public final class FailoverRules {
   // ---- Candidates
 
   private void enroll(Enrollment enrollment) throws RuleViolation {
+    if (isOutdated(enrollment)) {
+      throw otherSettings(enrollment);
+    }
     agreeOnSettings(enrollment);
     Candidate host = entry(enrollment);
     put(host.state() == State.WITHDRAWN ? host.with(State.OFFLINE).with(Optional.empty()) : host);
@@ -210,9 +224,25 @@ public final class FailoverRules {
         });
   }
 
-  /** Returns the other candidates, unless they have the same settings as the given host. */
+  private long revision() {
+    return FailoverSettings.revisionOf(settings);
+  }
+
+  /** Returns whether a host has missed a change, which it installs when it sees the record. */
+  private boolean isOutdated(Enrollment enrollment) {
+    return draft().inUse() && enrollment.revision() < revision();
+  }
+
+  /** A record that never had a holder may replace one that was lost after a change. */
+  private boolean knowsLostChange(Enrollment enrollment) {
+    return term == 0 && enrollment.revision() > revision();
+  }
+
+  /** Returns the other candidates, unless they can have the same settings as the given host. */
   private List<String> disagreeingWith(Enrollment enrollment) {
     return settings.equals(enrollment.settings())
+            || isOutdated(enrollment)
+            || knowsLostChange(enrollment)
         ? List.of()
         : draft().candidates().stream()
             .map(Candidate::host)
@@ -221,26 +251,72 @@ public final class FailoverRules {
   }
 
   private void agreeOnSettings(Enrollment enrollment) throws RuleViolation {
-    List<String> others = disagreeingWith(enrollment);
-    if (!others.isEmpty()) {
-      Map<String, String> own = enrollment.settings();
-      String differences =
-          Sets.union(settings.keySet(), own.keySet()).stream()
-              .filter(key -> !Objects.equals(settings.get(key), own.get(key)))
-              .map(key ->
-                  "%s is \"%s\" there and \"%s\" here"
-                      .formatted(key, settings.getOrDefault(key, ""), own.getOrDefault(key, "")))
-              .collect(joining(", "));
-      throw new RuleViolation(
-          Refusal.SETTINGS_DIFFER,
-          "%1$s has other failover settings on %2$s: %3$s. Use the same settings on all hosts. To change them, first run on each host: mirrorctl detach %1$s --forget"
-              .formatted(name, String.join(", ", others), differences));
+    if (!disagreeingWith(enrollment).isEmpty()) {
+      throw otherSettings(enrollment);
+    }
+    if (isOutdated(enrollment)) {
+      return;
+    }
+    if (enrollment.revision() > 0 && !settings.equals(enrollment.settings())) {
+      requireHost(); // The other candidates would install these settings.
     }
     if (!draft().inUse()) {
       name = enrollment.name();
       paused = false;
     }
     settings = enrollment.settings();
+  }
+
+  private RuleViolation otherSettings(Enrollment enrollment) {
+    Map<String, String> own = enrollment.settings();
+    boolean hasOnlyOtherRevision =
+        FailoverSettings.of(own).withRevision(revision()).equals(draft().sharedSettings());
+    String differences =
+        Sets.union(settings.keySet(), own.keySet()).stream()
+            .filter(key -> !key.equals(FailoverSettings.REVISION) || hasOnlyOtherRevision)
+            .filter(key -> !Objects.equals(settings.get(key), own.get(key)))
+            .map(key ->
+                "%s is \"%s\" there and \"%s\" here"
+                    .formatted(key, settings.getOrDefault(key, ""), own.getOrDefault(key, "")))
+            .collect(joining(", "));
+    return new RuleViolation(
+        Refusal.SETTINGS_DIFFER,
+        "%1$s has other failover settings in the cluster: %2$s. To use them, run mirrorctl attach %1$s --failover without these options. To change them, see mirrorctl failover --help"
+            .formatted(name, differences));
+  }
+
+  private void requireHost() throws RuleViolation {
+    if (!isFromHost) {
+      throw new RuleViolation(
+          Refusal.UNAVAILABLE,
+          "only a host of the cluster may change failover settings; run the command on a host with a node");
+    }
+  }
+
+  private void configure(Map<String, String> next) throws RuleViolation {
+    requireHost();
+    requireInUse();
+    if (settings.equals(next)) {
+      return;
+    }
+    if (FailoverSettings.revisionOf(next) != revision() + 1
+        || !FailoverSettings.of(next).directory().equals(draft().sharedSettings().directory())) {
+      throw new RuleViolation(
+          Refusal.SETTINGS_DIFFER,
+          "another command has changed the failover settings meanwhile; see mirrorctl failover %s, and repeat yours"
+              .formatted(name));
+    }
+    requireNoMove();
+    for (Candidate host : draft().candidates()) {
+      boolean holds = holder.filter(now -> now.host().equals(host.host())).isPresent();
+      if (host.adoption().isEmpty() && (holds || host.state() == State.ONLINE)) {
+        throw new RuleViolation(
+            Refusal.EARLIER_RELEASE,
+            "%1$s would not follow the change, because its attach service runs release 0.6; install this release on %1$s, and run mirrorctl upgrade there"
+                .formatted(host.host()));
+      }
+    }
+    settings = next;
   }
 
   private Candidate require(String host, Optional<Candidate> found) throws RuleViolation {
@@ -396,6 +472,9 @@ public final class FailoverRules {
   }
 
   private void standBy(Heartbeat beat, Instant now) throws RuleViolation {
+    if (isOutdated(beat.enrollment())) {
+      return;
+    }
     Candidate self = entry(beat.enrollment());
     boolean defers = self.abstains() && !draft().standbys().isEmpty();
     if (defers || !observer.runsArray()) {
@@ -474,14 +553,18 @@ public final class FailoverRules {
       throw new RuleViolation(
           Refusal.NO_HOLDER, "no host holds %s yet; see mirrorctl status".formatted(name));
     }
+    requireNoMove();
+    var reason = new Reason(Cause.REQUEST, "an operator requested the move");
+    move = Optional.of(new Move(id, destination(request.to()), request.force(), reason, false));
+  }
+
+  private void requireNoMove() throws RuleViolation {
     if (move.isPresent()) {
       throw new RuleViolation(
           Refusal.MOVE_IN_PROGRESS,
           "%s is already moving to %s; wait until mirrorctl status shows the new holder"
               .formatted(name, move.get().to()));
     }
-    var reason = new Reason(Cause.REQUEST, "an operator requested the move");
-    move = Optional.of(new Move(id, destination(request.to()), request.force(), reason, false));
   }
 
   private String destination(Optional<String> requested) throws RuleViolation {
@@ -506,7 +589,9 @@ public final class FailoverRules {
               : to.abstains()
                   ? "the services have failed there (%s); fix that, and run: mirrorctl failover %s --resume"
                       .formatted(to.failure().orElseThrow().reason(), name)
-                  : "it reaches no node that serves the array; run mirrorctl status there";
+                  : !draft().isUpToDate(to)
+                      ? "it has not installed the current settings; see mirrorctl status"
+                      : "it reaches no node that serves the array; run mirrorctl status there";
       throw new RuleViolation(
           Refusal.NO_STANDBY, "%s cannot move to %s, because %s".formatted(name, to.host(), why));
     }

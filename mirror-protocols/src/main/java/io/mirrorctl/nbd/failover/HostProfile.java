@@ -2,6 +2,7 @@ package io.mirrorctl.nbd.failover;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import com.fasterxml.jackson.annotation.JsonInclude;
 import java.util.List;
 import java.util.Optional;
 
@@ -12,9 +13,33 @@ import java.util.Optional;
  * @param kernelName the kernel's host name, which identified the host in that release; empty if the
  *     host still has no other name
  * @param options the arguments of its {@code attach} command that may differ between hosts
+ * @param adoption empty if its supervisor is of release 0.6, and cannot follow a change of the
+ *     settings
  */
-public record HostProfile(Optional<String> kernelName, List<String> options) {
+public record HostProfile(
+    Optional<String> kernelName,
+    List<String> options,
+    @JsonInclude(JsonInclude.Include.NON_ABSENT) Optional<Adoption> adoption) {
   private static final int MAX_CHARS = 8192;
+
+  /**
+   * How far a host has followed the changes of the {@link FailoverSettings}.
+   *
+   * @param installed the revision that is in effect on the host
+   * @param obstacle why it has not installed a later one
+   */
+  public record Adoption(long installed, Optional<Obstacle> obstacle) {}
+
+  /** The reason why a host cannot install a revision. */
+  public record Obstacle(long revision, String reason) {
+    public Obstacle {
+      reason = FailoverRequest.Heartbeat.oneLine(reason);
+    }
+  }
+
+  public HostProfile(Optional<String> kernelName, List<String> options) {
+    this(kernelName, options, Optional.empty());
+  }
 
   public HostProfile {
     options = List.copyOf(options);
@@ -24,8 +49,12 @@ public record HostProfile(Optional<String> kernelName, List<String> options) {
         MAX_CHARS);
   }
 
+  HostProfile with(Adoption next) {
+    return new HostProfile(kernelName, options, Optional.of(next));
+  }
+
   /** Returns {@code --mount-options} and its value, or an empty list. */
-  List<String> mountOptions() {
+  static List<String> mountOptions(List<String> options) {
     return options.stream().dropWhile(word -> !word.equals("--mount-options")).limit(2).toList();
   }
 }

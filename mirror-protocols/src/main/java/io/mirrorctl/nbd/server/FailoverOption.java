@@ -64,7 +64,12 @@ final class FailoverOption {
                 && (!access.isReadOnly() || request instanceof FailoverRequest.Read);
     Iterator<FailoverReply> executed =
         Await.interruptibly(
-                service.execute(requests.stream().filter(isAllowed).toList()),
+                service.execute(
+                    requests.stream()
+                        .filter(isAllowed)
+                        .map(one ->
+                            access.isProvenHost() ? one : new FailoverRequest.FromOutside(one))
+                        .toList()),
                 "executing failover requests")
             .iterator();
     List<FailoverReply> replies = new ArrayList<>();

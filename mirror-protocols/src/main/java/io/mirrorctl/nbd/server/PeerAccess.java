@@ -60,6 +60,7 @@ final class PeerAccess {
   private Optional<Rights> limits = Optional.empty();
 
   private boolean mayBeHost;
+  private boolean isIdentified;
   private Optional<String> refusal = Optional.empty();
 
   /**
@@ -80,6 +81,7 @@ final class PeerAccess {
   void checkAddress(PeerSocket socket, boolean needsCertificate) throws IOException {
     OutsideClients clients = exports.outsideClients();
     mayBeHost = clients.isHostAddress(socket);
+    isIdentified = socket.peerPort() < 0;
     boolean isAnybody = needsCertificate && socket.peerPort() >= 0 && !clients.restrictsHosts();
     if ((!mayBeHost || isAnybody) && clients.addStranger(this, socket.peerAddress())) {
       limits = Optional.of(NO_RIGHTS);
@@ -117,6 +119,7 @@ final class PeerAccess {
       throw new ProtocolViolation("the certificate belongs to a host, but " + NOT_ALLOWED);
     } else {
       limits = Optional.empty();
+      isIdentified = true;
       exports.outsideClients().forget(this);
     }
   }
@@ -124,6 +127,11 @@ final class PeerAccess {
   /** Returns why a peer with a listed certificate has remained a stranger, if that is so. */
   Optional<String> refusal() {
     return refusal;
+  }
+
+  /** Returns whether the peer has a host's certificate, or uses a Unix socket. */
+  boolean isProvenHost() {
+    return limits.isEmpty() && isIdentified;
   }
 
   boolean allowsOption(int option) {

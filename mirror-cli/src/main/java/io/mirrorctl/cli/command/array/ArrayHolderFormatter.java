@@ -44,10 +44,11 @@ final class ArrayHolderFormatter {
         .lastMove()
         .ifPresent(move ->
             lines.add(
-                "  last move: from %s to %s at %s, because %s"
+                "  last %s at %s, because %s"
                     .formatted(
-                        move.from(),
-                        move.to(),
+                        move.from().equals(move.to())
+                            ? "restart: on " + move.to()
+                            : "move: from %s to %s".formatted(move.from(), move.to()),
                         HealthReportFormatter.time(move.time()),
                         move.reason())));
     return lines;

@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon.failover;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.cluster.ClusterNode;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.failover.FailoverAdmission;
 import io.mirrorctl.nbd.failover.FailoverRecord;
@@ -31,11 +32,24 @@ public final class NodeFailover
 
   private final ClusterMembership membership;
   private final FailoverCoordinator.Arrays arrays;
+  private final Await.Task<List<String>> earlierNodes;
+  private final Env env;
 
   @GuardedBy("this")
   private Optional<Current> current = Optional.empty();
 
-  public NodeFailover(ClusterMembership membership, RunningArrayRegistry arrays, Env env) {
+  /**
+   * Creates the access without starting to observe.
+   *
+   * @param earlierNodes returns the nodes of release 0.6, and may block
+   */
+  public NodeFailover(
+      ClusterMembership membership,
+      RunningArrayRegistry arrays,
+      Await.Task<List<String>> earlierNodes,
+      Env env) {
+    this.earlierNodes = earlierNodes;
+    this.env = env;
     this.membership = membership;
     this.arrays = new ServedArrays(arrays, env);
   }
@@ -93,6 +107,34 @@ public final class NodeFailover
 
   @Override
   public CompletableFuture<List<FailoverReply>> execute(List<FailoverRequest> requests) {
+    if (requests.stream().noneMatch(NodeFailover::needsCurrentRelease)) {
+      return coordinate(requests);
+    }
+    return Await.start(env::ioWhenPossible, earlierNodes)
+        .thenCompose(earlier ->
+            earlier.isEmpty()
+                ? coordinate(requests)
+                : CompletableFuture.completedFuture(
+                    Collections.nCopies(requests.size(), refusal(earlier))))
+        .exceptionally(
+            e -> Collections.nCopies(requests.size(), FailoverCoordinator.unavailable(e)));
+  }
+
+  private static boolean needsCurrentRelease(FailoverRequest request) {
+    return request instanceof FailoverRequest.Configure
+        || request instanceof FailoverRequest.CheckRelease
+        || (request instanceof FailoverRequest.FromOutside(FailoverRequest inner)
+            && needsCurrentRelease(inner));
+  }
+
+  private static FailoverReply refusal(List<String> earlier) {
+    return new FailoverReply.Refused(
+        FailoverReply.Refusal.EARLIER_RELEASE,
+        "raw devices, mount units, health commands and changes of the settings need this release on all nodes; first upgrade "
+            + String.join(", ", earlier));
+  }
+
+  private CompletableFuture<List<FailoverReply>> coordinate(List<FailoverRequest> requests) {
     try {
       return coordinator().execute(requests);
     } catch (CommandException e) {

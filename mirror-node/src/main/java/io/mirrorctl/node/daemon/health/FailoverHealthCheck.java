@@ -74,7 +74,14 @@ final class FailoverHealthCheck {
             .toList();
     Map<String, Long> earlier = new HashMap<>(absentSince);
     absentSince.clear();
-    boolean expectsStandby = false;
+    List<Candidate> behind =
+        record.candidates().stream()
+            .filter(host -> host.state() == State.ONLINE && !record.isUpToDate(host))
+            .toList();
+    List<HealthFinding> outdated =
+        behind.stream().map(host -> oldSettings(array, record, host)).toList();
+    boolean expectsStandby =
+        behind.stream().anyMatch(host -> others.contains(host) && isInstalling(record, host));
     for (Candidate host : others) {
       if (host.state() == State.ONLINE && host.served()) {
         continue;
@@ -108,6 +115,7 @@ final class FailoverHealthCheck {
     for (Candidate host : record.candidates()) {
       host.failure().ifPresent(failure -> found.add(failed(array, record, host, failure.reason())));
     }
+    found.addAll(outdated);
     if (record.paused()) {
       found.add(
           new HealthFinding(
@@ -120,6 +128,35 @@ final class FailoverHealthCheck {
               .planned(true));
     }
     return found;
+  }
+
+  private static boolean isInstalling(FailoverRecord record, Candidate host) {
+    return host.adoption().isPresent() && record.obstacle(host).isEmpty();
+  }
+
+  private static HealthFinding oldSettings(String array, FailoverRecord record, Candidate host) {
+    var finding =
+        new HealthFinding(
+            ProblemCode.FAILOVER_OLD_SETTINGS,
+            array,
+            host.host(),
+            "%s has not installed the changed failover settings of %s"
+                .formatted(host.host(), array));
+    if (isInstalling(record, host)) {
+      return finding.automatic("It is installing them").planned(true);
+    }
+    if (host.adoption().isEmpty()) {
+      return finding
+          .cause("its attach service runs release 0.6")
+          .advice("Install this release there, and run:")
+          .command("mirrorctl upgrade")
+          .host(host.host());
+    }
+    return finding
+        .cause(record.obstacle(host).orElseThrow())
+        .advice(
+            "Remove the cause on %s, or undo the change; see mirrorctl failover --help."
+                .formatted(host.host()));
   }
 
   private static Optional<String> nodeOf(
@@ -321,7 +358,9 @@ final class FailoverHealthCheck {
   private static String adviceForAbsent(List<Candidate> hosts, FailoverRecord record, Nodes nodes) {
     List<String> sentences = new ArrayList<>();
     for (Candidate host : hosts) {
-      if (host.state() == State.ONLINE) {
+      if (host.state() == State.ONLINE && !record.isUpToDate(host)) {
+        sentences.add(host.host() + " stands by as soon as it has the changed settings.");
+      } else if (host.state() == State.ONLINE) {
         sentences.add(host.host() + " stands by as soon as its node serves the array.");
       } else if (nodeOf(host, record, nodes.running()).isPresent()) {
         sentences.add(host.host() + " is running, but does not stand by.");

@@ -132,7 +132,10 @@ public final class NodeCore implements Closeable {
     this.recordTasks = new PendingTasks(env);
     this.remembered = new RememberedArrays(config, membership, arrays, scanner, recordTasks.env());
     this.addressRegistry = new NodeAddressRegistry(config, membership);
-    this.failover = membership.map(cluster -> new NodeFailover(cluster, arrays, env));
+    this.failover =
+        membership.map(cluster ->
+            new NodeFailover(
+                cluster, arrays, () -> pools.earlierNodes(ClusterFeature.SERVICES), env));
     this.nbd =
         new NbdFrontEnd(
             config,

@@ -19,6 +19,7 @@ import io.mirrorctl.nbd.failover.FailoverRecord;
 import io.mirrorctl.nbd.failover.FailoverReply;
 import io.mirrorctl.nbd.failover.FailoverRequest;
 import io.mirrorctl.nbd.failover.FailoverService;
+import io.mirrorctl.nbd.failover.FailoverSettings;
 import io.mirrorctl.nbd.server.SimulatedSession;
 import io.mirrorctl.node.simulation.SimulatedNodeProcess;
 import io.mirrorctl.node.simulation.SimulatedVolumes;
@@ -27,7 +28,9 @@ import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.SplittableRandom;
 import java.util.UUID;
@@ -72,6 +75,9 @@ public final class FailoverSimulation implements VolumeClients {
 
   /** The clients in the order in which they have acquired the lease. */
   final List<UUID> holders = new ArrayList<>();
+
+  /** When each revision of the settings was committed. */
+  private final Map<Long, Duration> changeTimes = new HashMap<>();
 
   private UUID admitted;
 
@@ -118,6 +124,9 @@ public final class FailoverSimulation implements VolumeClients {
         .zooKeeper()
         .onCommit(commit -> {
           if (commit.ops().stream().anyMatch(op -> op.path().startsWith("/failover/"))) {
+            if (record().sharedSettings().revision() > 0) {
+              changeTimes.putIfAbsent(record().sharedSettings().revision(), simulation.time());
+            }
             record()
                 .holder()
                 .map(FailoverRecord.Holder::client)
@@ -151,6 +160,17 @@ public final class FailoverSimulation implements VolumeClients {
             .filter(host -> host.runsServices() && simulation.nanos() >= host.excusedUntil)
             .toList();
     check(running.size() <= 1, "the services overlap on %s", running);
+  }
+
+  /** A host starts no settings that had been replaced when it last renewed its lease. */
+  void checkSettings(SimulatedCandidate host) {
+    Duration replaced = changeTimes.get(host.revision() + 1);
+    check(
+        replaced == null
+            || simulation.nanos() < host.excusedUntil
+            || replaced.plusMillis(100).compareTo(host.renewedAt) > 0,
+        "%s starts old settings",
+        host);
   }
 
   /** A deletion can still overtake the enrollment, until the first host has been admitted. */
@@ -411,6 +431,18 @@ public final class FailoverSimulation implements VolumeClients {
 
   FailoverRequest.Move move(Optional<String> to, boolean force) {
     return new FailoverRequest.Move(array, random.nextLong(1, Long.MAX_VALUE), to, force);
+  }
+
+  /** Returns a request that replaces the units. */
+  FailoverRequest.Configure change(String unit) {
+    var next =
+        new FailoverSettings(
+            Optional.of("/data"),
+            List.of(unit),
+            Optional.empty(),
+            Optional.empty(),
+            record().sharedSettings().revision() + 1);
+    return new FailoverRequest.Configure(array, next.toMap());
   }
 
   // ---- Observations

@@ -12,6 +12,7 @@ import org.junit.jupiter.params.provider.MethodSource;
 @ExtendWith(SuppressLogging.class)
 @PlantsBugs
 class PlantedFailoverBugsTest {
+  private static final String SETTINGS = "FailoverSettingsSimulationTest#";
   private static final String LEASE = "nbd/failover/FailoverLease";
   private static final String RULES = "nbd/failover/FailoverRules";
   private static final String OBSERVER = "nbd/failover/FailoverObserver";
@@ -259,7 +260,49 @@ class PlantedFailoverBugsTest {
               "mayRefuse || disagreeingWith(beat.enrollment()).isEmpty()) { agreeOnSettings(beat.enrollment());",
               "true) { name = beat.enrollment().name(); settings = beat.enrollment().settings();",
               "aHostWithOtherSettingsIsRefusedAndNeverAcquires",
-              "terms"));
+              "terms"),
+          bug(
+              "old-settings: a host that has missed a change takes over",
+              RULES,
+              "if (isOutdated(beat.enrollment()))",
+              "if (false)",
+              SETTINGS + "aHostWithASupervisorOfRelease06NeverRunsAfterAChange",
+              "starts old settings"),
+          bug(
+              "old-supervisor: the settings change beside a running supervisor of 0.6",
+              RULES,
+              "host.adoption().isEmpty() &&",
+              "false &&",
+              SETTINGS + "aHostWithASupervisorOfRelease06NeverRunsAfterAChange",
+              "refusal"),
+          bug(
+              "old-restart: a lapsed holder restarts before it looks at the settings",
+              LEASE,
+              "followSettings(record);",
+              "if (phase != Phase.LAPSED && phase != Phase.STARTING) { followSettings(record); }",
+              SETTINGS + "aHolderThatWasFrozenDuringAChangeRestartsWithTheNewSettings",
+              "starts old settings"),
+          bug(
+              "overwrite: a change undoes a concurrent one",
+              RULES,
+              "FailoverSettings.revisionOf(next) != revision() + 1",
+              "false",
+              SETTINGS + "aChangeReachesAllHostsWithoutARestartAndAConcurrentOneIsRefused",
+              "refusal"),
+          bug(
+              "lost-change: a lost record returns with old settings",
+              RULES,
+              "term == 0 && enrollment.revision() > revision()",
+              "false",
+              SETTINGS + "aChangeSurvivesTheLossOfTheRecord",
+              "the revision"),
+          bug(
+              "outsider: an outside client chooses the units of the hosts",
+              RULES,
+              "if (!isFromHost)",
+              "if (false)",
+              SETTINGS + "anOutsideClientCannotChooseWhatTheHostsRun",
+              "refusal"));
 
   /** {@code -Dplanted.bugs=PART} selects only the bugs whose names contain PART. */
   static List<BugCase> bugs() {

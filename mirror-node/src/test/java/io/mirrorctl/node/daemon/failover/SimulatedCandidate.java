@@ -9,6 +9,7 @@ import io.mirrorctl.nbd.failover.FailoverLease;
 import io.mirrorctl.nbd.failover.FailoverLease.Checkpoint;
 import io.mirrorctl.nbd.failover.FailoverLeases;
 import io.mirrorctl.nbd.failover.FailoverRequest.Enrollment;
+import io.mirrorctl.nbd.failover.FailoverSettings;
 import io.mirrorctl.nbd.failover.HostProfile;
 import io.mirrorctl.node.simulation.SimulatedNodeProcess;
 import java.io.IOException;
@@ -42,6 +43,12 @@ final class SimulatedCandidate implements FailoverHost {
   int firstNode;
 
   Map<String, String> settings = Map.of("--at", "/data");
+
+  /** Whether the next supervisor is of release 0.6, which ignores changes of the settings. */
+  boolean ignoresChanges;
+
+  Duration installTime = Duration.ofSeconds(1);
+  boolean installFails;
   Duration attachDelay = Duration.ZERO;
   Duration stopTime = Duration.ofMillis(500);
   boolean sends = true;
@@ -58,6 +65,9 @@ final class SimulatedCandidate implements FailoverHost {
   int kills;
   int aborts;
 
+  /** When the last renewal was sent. It is later if the clock has stopped since. */
+  Duration renewedAt = Duration.ZERO;
+
   /** The time until which the services may overlap with others, because the clock has stopped. */
   long excusedUntil;
 
@@ -65,6 +75,7 @@ final class SimulatedCandidate implements FailoverHost {
   private final int number;
   private Optional<String> saved = Optional.empty();
   private long guardDeadline;
+  private Optional<FailoverSettings> pending = Optional.empty();
   private boolean servicesRun;
   private boolean frozen;
   private long bootTicks;
@@ -124,6 +135,7 @@ final class SimulatedCandidate implements FailoverHost {
 
   private void startSupervisor() {
     supervisor = world.simulation.node(name + "-supervisor");
+    pending = Optional.empty();
     int count = world.hosts.size();
     var leases =
         new FailoverLeases(
@@ -154,7 +166,16 @@ final class SimulatedCandidate implements FailoverHost {
             world.volume,
             name,
             settings,
-            Optional.of(new HostProfile(Optional.of(kernelName), List.of())));
+            Optional.of(
+                new HostProfile(
+                    Optional.of(kernelName),
+                    List.of(),
+                    Optional.of(new HostProfile.Adoption(revision(), Optional.empty()))
+                        .filter(_ -> !ignoresChanges))));
+  }
+
+  long revision() {
+    return FailoverSettings.of(settings).revision();
   }
 
   private List<SimulatedNode> processes() {
@@ -259,6 +280,11 @@ final class SimulatedCandidate implements FailoverHost {
   public void save(Checkpoint checkpoint) {
     boolean _ = runsServices();
     saved = Optional.of(checkpoint.encode());
+    if (checkpoint.deadlineNanos() > guardDeadline) {
+      long sent =
+          checkpoint.deadlineNanos() - Duration.ofMillis(checkpoint.leaseMillis()).toNanos();
+      renewedAt = world.simulation.time().minusNanos(bootClock.read() - sent);
+    }
     guardDeadline = checkpoint.deadlineNanos();
   }
 
@@ -280,13 +306,41 @@ final class SimulatedCandidate implements FailoverHost {
   private void startServices() {
     if (!runsServices() && !(attachment.connected && bootClock.read() < guardDeadline)) {
       after(STEP, this::startServices);
+    } else if (!servicesRun && pending.isPresent()) {
+      after(STEP, installFails ? this::failService : this::startServices);
     } else if (serviceBroken) {
       failService();
     } else if (!startHangs) {
+      if (!servicesRun) {
+        world.checkSettings(this);
+      }
       starts += servicesRun ? 0 : 1;
       servicesRun = true;
       world.checkOverlap();
       lease.started();
+    }
+  }
+
+  @Override
+  public void install(FailoverSettings next) {
+    if (ignoresChanges || hasOldSupervisor) {
+      return;
+    }
+    pending = Optional.of(next);
+    var _ = supervisor.loop().after(installTime, () -> finishInstall(next));
+  }
+
+  private void finishInstall(FailoverSettings next) {
+    if (!pending.equals(Optional.of(next))) {
+      return;
+    }
+    if (installFails) {
+      lease.installFailed(next, "a unit is missing");
+      install(next);
+    } else {
+      pending = Optional.empty();
+      settings = next.toMap();
+      lease.installed(next);
     }
   }
 
