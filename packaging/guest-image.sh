@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# try-guest and try-sharing source this file for the Debian system of their guests. The caller defines fail and $work.
+# try-guest and try-sharing source this file for the Debian system of their guests. The caller defines fail and $work,
+# and may list further packages in $guest_packages.
 
 download_debian() {
   local attempts=0
@@ -8,7 +9,7 @@ download_debian() {
   printf '%s\n' MODULES=list COMPRESS=lz4 COMPRESSLEVEL=1 RESUME=none >"$work/overlay/etc/initramfs-tools/conf.d/small"
   printf '%s\n' virtio_pci virtio_scsi sd_mod ext4 >"$work/overlay/usr/share/initramfs-tools/modules.d/guest"
   until mmdebstrap --quiet --variant=minbase --setup-hook="sync-in $work/overlay /" \
-    --include=systemd-sysv,udev,dbus,kmod,e2fsprogs,xfsprogs,procps,linux-image-amd64,initramfs-tools,lz4,mdadm,nbd-client \
+    --include="systemd-sysv,udev,dbus,kmod,e2fsprogs,xfsprogs,procps,linux-image-amd64,initramfs-tools,lz4,mdadm,nbd-client${guest_packages:+,$guest_packages}" \
     "${suite:-bookworm}" "$work/image"; do
     ((++attempts < 3)) || fail "cannot download Debian; see the messages above"
     rm -rf --one-file-system "$work/image"

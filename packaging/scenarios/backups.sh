@@ -61,7 +61,7 @@ check_backups() {
 
 start_backups() {
   step "the timer joins the services, and the first backup is a full one"
-  type_console backups.md 'backup@vol.timer' "s/10.0.0.50/$service_address/"
+  type_console backups.md 'backup@vol.timer'
   await_standbys
   type_inline h1 backups.md 'systemctl start backup@vol'
   check_backups h1 full

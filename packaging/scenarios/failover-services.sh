@@ -1,6 +1,7 @@
 # shellcheck shell=bash disable=SC2154  # try-cluster defines the variables.
-# The scenario "failover-services": the commands of failover and their refusals, and what happens when a service, the
-# guard, the supervisor or ZooKeeper fails, or the file system is busy. h1 and h2 are the candidates.
+# The scenario "failover-services": the commands of failover and their refusals, changes of the settings, and what happens
+# when a service, the guard, the supervisor or ZooKeeper fails, or the file system is busy. h1 and h2 are the
+# candidates.
 
 # shellcheck disable=SC2034  # test-hosts.sh reads these.
 extra_packages=(iproute2) logged_units=(app echo.socket echo) usr_copy_options=(--link)
@@ -125,6 +126,53 @@ check_failures() {
   stands_by h2
 }
 
+check_changes() {
+  local before host
+  step "a change of the settings restarts nothing else, and one that fails is undone"
+  before=$(app_run h1)
+  for host in h1 h2; do
+    printf '%s\n' '[Service]' 'ExecStartPre=/bin/test ! -e /root/broken' 'ExecStart=/bin/sleep infinity' Restart=on-failure \
+      RestartSec=5 >"$work/$host/etc/systemd/system/extra.service"
+  done
+  refused h3 'on h1, .*no unit nope.service.*undone' 'mirrorctl failover vol --add nope'
+  refused h2 'no unit nope.service' 'mirrorctl failover vol --add nope'
+  refused h3 'no such unit' 'mirrorctl failover vol --remove extra'
+  refused h3 'another host already uses' 'mirrorctl failover vol --address 192.0.2.2/24'
+  refused h3 'health command fails.*not found.*undone' 'mirrorctl failover vol --health typo'
+  on h1 'touch broken'
+  refused h3 'on h1, extra.service (did not start|keeps restarting).*undone' 'mirrorctl failover vol --add extra'
+  on h1 'rm broken; mirrorctl failover vol --add extra --address 192.0.2.50/24'
+  await "the new address" on h3 'timeout 3 bash -c ": </dev/tcp/192.0.2.50/7000"'
+  on h1 'systemctl is-active extra; ! ip address | grep db8::50'
+  on h2 'mirrorctl failover vol --address 2001:db8::50/64'
+  refused h2 'dependency' 'systemctl start extra'
+  refused h2 'mirrorctl failover --help' "$attach"
+  runs_on h1
+  [[ $(app_run h1) == "$before" ]] || fail "a change has restarted the service"
+
+  step "a move to a host on which a unit keeps restarting fails, and the services return"
+  on h2 'touch broken'
+  refused h3 'on h2, extra.service' 'mirrorctl move vol --to h2'
+  runs_on h1
+  prints 'last move: from h2 to h1' on h3 'mirrorctl status || true'
+  on h2 'rm broken; mirrorctl failover vol --resume'
+
+  step "a host that has missed a change installs it, and cannot take over before that"
+  on h2 'mirrorctl detach vol'
+  cp "$work"/h1/etc/systemd/system/{extra,late}.service
+  prints 'h2 installs the change' on h3 'mirrorctl failover vol --remove extra --add late 2>&1'
+  on h1 '! systemctl is-active extra && systemctl is-active late'
+  on h2 'systemctl start mirrorctl-failover@vol'
+  await "the problem" on h3 'mirrorctl status | grep "no unit late.service"'
+  refused h3 'has not installed the current settings' 'mirrorctl move vol --to h2'
+  cp "$work"/{h1,h2}/etc/systemd/system/late.service
+  stands_by h2
+  on h2 'test ! -e /etc/systemd/system/extra.service.d; mirrorctl detach vol --forget; mirrorctl attach vol --failover'
+  on h3 'mirrorctl failover vol --remove late'
+  keeps_running h1 "$attach"
+  stands_by h2
+}
+
 stop_zookeeper() {
   on h2 'systemctl stop mirrorctl-zookeeper'
   on h3 'systemctl stop mirrorctl-zookeeper'
@@ -184,6 +232,7 @@ failover_services() {
   check_operator
   check_moves
   check_failures
+  check_changes
   check_lease
   step "detaching hands the array over, and a dead host can be forgotten"
   on h2 'mirrorctl detach vol'

@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154  # try-cluster defines the variables.
 # The scenario "failover": types the PostgreSQL recipe of docs/failover.md on three hosts, while a client on a fourth
-# commits through the service address and keeps a ledger. It then moves the array, cuts the power of the holder and of
+# commits through the service address and keeps a ledger. It then makes PostgreSQL hang, moves the array, cuts the power of the holder and of
 # another host, freezes and isolates the holder, reboots each host, and restarts all at once. It prints the time from
 # each fault to the next commit, and fails if a commit is lost or two hosts have the address together.
 
@@ -179,6 +179,10 @@ finish() {
 failover() {
   local host old
   set_up_postgresql
+  await_standbys
+  expect_same_server "a health command is added" type_console failover.md 'pg_isready' "s/10.0.0.50/$service_address/"
+  expect_new_server "PostgreSQL hangs" on h1 'pkill -STOP -u postgres postgres'
+  on h2 'mirrorctl failover vol --resume'
   await_standbys
   move_to h3
   lose_holder

@@ -49,6 +49,8 @@ class ManualCoverageTest {
       sharing.md      | h1# qemu-system      | a guest: packaging/try-sharing types it
       sharing.md      | -incoming            | a guest: packaging/try-sharing types it
       sharing.md      | --host h1            | a guest: packaging/try-sharing types it
+      failover-recipes.md | luksFormat       | device-mapper: packaging/try-guest types it
+      failover-recipes.md | /etc/crypttab    | device-mapper: packaging/try-guest types it
       install.md      | packaging/build      | it comes before setup: packaging/try does the same
       install.md      | export PATH          | it installs nothing: ManualIT types it in the checkout
       reference.md    | ready name=          | it is output, which an integration test compares
