@@ -2,15 +2,24 @@ package io.mirrorctl.it;
 
 import static io.mirrorctl.it.ClusterNodes.eventually;
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.HostPrerequisites;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.it.PoolHosts.Host;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.client.FailoverClient;
+import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.failover.FailoverCommands;
+import io.mirrorctl.nbd.failover.FailoverRequest;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
+import java.util.Map;
+import java.util.UUID;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
@@ -32,6 +41,7 @@ class VolumesBesideEarlierHostIT {
       Host old = cluster.add("h2", ReleasedProgram.of(ReleasedProgram.LATEST).command());
       create(old, 'a');
       assertBothPoolsKeepSnapshots(current, old);
+      assertFailoverSettingsCannotChange(current);
       Host third = cluster.add("h3");
 
       old.kill();
@@ -84,6 +94,21 @@ class VolumesBesideEarlierHostIT {
     // The command of each release reads the node of the other.
     new Host(current.program(), old.node(), old.server()).mirrorctl("status").run();
     new Host(old.program(), current.node(), current.server()).mirrorctl("status").run();
+  }
+
+  private static void assertFailoverSettingsCannotChange(Host current) {
+    var array = new UUID(1, 1);
+    List<FailoverRequest> requests =
+        List.of(
+            new FailoverRequest.CheckRelease(array),
+            new FailoverRequest.Configure(array, Map.of()));
+    NbdUri uri = NbdUri.parse(current.node().ready().uri(""));
+    try (var client = new FailoverClient(uri, NbdClientConfig.DEFAULT, Env.system())) {
+      for (FailoverRequest request : requests) {
+        assertThatThrownBy(() -> FailoverCommands.run(List.of(client), request))
+            .hasMessageEndingWith("first upgrade h2");
+      }
+    }
   }
 
   private static void create(Host host, char letter) throws IOException {

@@ -9,6 +9,7 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.function.Consumer;
+import java.util.stream.Collectors;
 
 /**
  * The device-mapper devices that are stacked on an attached device, such as those of LUKS and LVM.
@@ -23,6 +24,22 @@ public record DeviceStack(List<Layer> layers) {
     private boolean exists() throws IOException {
       return name.equals(nameOf(device));
     }
+  }
+
+  /** Parses the result of {@link #encode}. */
+  public static DeviceStack decode(String text) {
+    return new DeviceStack(
+        text.lines()
+            .map(line -> line.split(" ", 2))
+            .map(words -> new Layer(Path.of(words[0]), words[1]))
+            .toList());
+  }
+
+  /** Returns one line for each layer. */
+  public String encode() {
+    return layers.stream()
+        .map(layer -> layer.device() + " " + layer.name())
+        .collect(Collectors.joining("\n"));
   }
 
   static DeviceStack on(Path device) throws IOException {

@@ -72,7 +72,15 @@ final class FailoverCandidate {
     this.device = device;
     this.controller =
         new FailoverController(
-            config, files, device, systemd, installation, new LeaseReports(), clock, env);
+            config,
+            files,
+            device,
+            systemd,
+            installation,
+            new HealthCommand(env),
+            new LeaseReports(),
+            clock,
+            env);
     this.env = env;
   }
 

@@ -96,6 +96,7 @@ final class FailoverController implements FailoverHost {
       HeldDevice device,
       Systemd systemd,
       Installation installation,
+      HealthCheck.Runner healthCommand,
       Reports lease,
       Ticker clock,
       Env env) {
@@ -106,7 +107,7 @@ final class FailoverController implements FailoverHost {
     this.units = new GuardedServices(config, files, systemd, clock);
     this.inactiveUnits = new InactiveUnitFinder(systemd, clock);
     this.starter = new ServiceStarter(units, clock, env);
-    this.health = new HealthCheck(systemd.programs(), device, clock, env);
+    this.health = new HealthCheck(healthCommand, device, clock);
     this.installer = new SettingsInstaller(installation, files, starter, health, lease);
     this.lease = lease;
     this.actions = new ActionSequence(config.array(), env);
@@ -302,9 +303,16 @@ final class FailoverController implements FailoverHost {
     }
     guardRuns = true;
     Optional<Fault> fault = starter.start(config.units(), action);
-    return fault.isEmpty() && config.health().isPresent() && !paused
-        ? health.awaitSuccess(config.health().get(), action)
-        : fault;
+    if (fault.isPresent() || config.health().isEmpty()) {
+      return fault;
+    }
+    fault = health.awaitSuccess(config.health().get(), this::awaitsHealth, action);
+    return fault.isPresent() ? fault : units.findFailure(units.snapshot());
+  }
+
+  private boolean awaitsHealth() throws IOException {
+    var _ = checkDevice();
+    return !paused && units.snapshot().isServingSoon();
   }
 
   /** Processes that were killed end only when their I/O completes, and must not meet new ones. */
@@ -365,7 +373,7 @@ final class FailoverController implements FailoverHost {
 
   /** Services that an operator has stopped, or is working on, need not answer. */
   private Optional<Fault> checkHealth(Snapshot now) throws IOException {
-    if (now.config().health().isEmpty() || paused || !units.areAllActive(now)) {
+    if (now.config().health().isEmpty() || paused || !now.isServing()) {
       health.reset();
       return Optional.empty();
     }
@@ -466,6 +474,7 @@ final class FailoverController implements FailoverHost {
   }
 
   private void stopServices(ActionSequence.Action action) throws IOException {
+    health.reset();
     for (String unit : units.config().units().reversed()) {
       var _ = action.await(inBackground(() -> units.stop(unit)));
     }
@@ -511,6 +520,7 @@ final class FailoverController implements FailoverHost {
     actions.begin(action -> {
       var _ = action.await(CompletableFuture.allOf(aborted, killed).handle((_, _) -> true));
       // The previous action may have attached the array or started a unit in the meantime.
+      health.reset();
       files.delete(File.STARTED);
       units.permit(false);
       device.abort();

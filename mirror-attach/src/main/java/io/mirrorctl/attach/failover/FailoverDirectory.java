@@ -35,6 +35,8 @@ public record FailoverDirectory(Path path) {
     NODES("nodes"),
     /** Exists once the services have started, so that stopped ones are then left alone. */
     STARTED("started"),
+    /** The devices that were stacked on an aborted device, until they have been removed. */
+    STACK("stack"),
     GUARD("guard"),
     DEADLINE("deadline"),
     ADDRESS("address"),

@@ -48,6 +48,25 @@ final class GuardedServices {
       return unit.name().endsWith(".mount") && unit.isActive() && !unit.hasJob();
     }
 
+    /** Returns the listed units, except for one-shot services that do not remain active. */
+    List<SystemdUnit> lasting() {
+      return services.stream()
+          .filter(unit -> config.units().contains(unit.name()))
+          .filter(unit ->
+              !(unit.get("Type").equals("oneshot") && unit.get("RemainAfterExit").equals("no")))
+          .toList();
+    }
+
+    /** Returns whether the services should answer a health command now. */
+    boolean isServing() {
+      return guard.isActive() && lasting().stream().allMatch(SystemdUnit::isActive);
+    }
+
+    /** Returns whether the services should answer, at the latest after an automatic restart. */
+    boolean isServingSoon() {
+      return guard.isActive() && lasting().stream().noneMatch(SystemdUnit::isDown);
+    }
+
     /** Returns whether the guard has ended although nothing is stopping the mount. */
     boolean hasLostGuard() {
       return guard.isDown() && mount.stream().allMatch(unit -> unit.isActive() && !unit.hasJob());

@@ -4,13 +4,9 @@ import com.google.common.base.Ticker;
 import io.mirrorctl.attach.failover.ActionSequence.Action;
 import io.mirrorctl.attach.failover.GuardedServices.Fault;
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.failover.FailoverSettings.Health;
-import io.mirrorctl.node.host.ExternalProgramRunner.ProgramFailedException;
-import io.mirrorctl.node.host.HostPrograms;
 import java.io.IOException;
 import java.time.Duration;
-import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 
@@ -23,16 +19,24 @@ import java.util.concurrent.CompletableFuture;
  */
 final class HealthCheck {
   static final Duration INTERVAL = Duration.ofSeconds(10);
-  private static final Duration START_INTERVAL = Duration.ofMillis(250);
+  private static final Duration START_INTERVAL = Duration.ofMillis(500);
   private static final Duration RETRY_INTERVAL = Duration.ofSeconds(1);
 
   /** The most that one poll counts, so that a pause of this host is no failure of its services. */
   static final Duration MAX_STEP = Duration.ofSeconds(5);
 
-  private final HostPrograms programs;
+  interface Runner {
+    /** Returns the error of one run, or empty after a success. Cancelling it kills the command. */
+    CompletableFuture<Optional<String>> start(Health health) throws IOException;
+  }
+
+  interface Condition {
+    boolean holds() throws IOException;
+  }
+
+  private final Runner runner;
   private final HeldDevice device;
   private final Ticker clock;
-  private final Env env;
 
   /** The run in progress, whose result is its error. */
   private Optional<CompletableFuture<Optional<String>>> run = Optional.empty();
@@ -43,16 +47,16 @@ final class HealthCheck {
   private long polledNanos;
   private long failingNanos;
 
-  HealthCheck(HostPrograms programs, HeldDevice device, Ticker clock, Env env) {
-    this.programs = programs;
+  HealthCheck(Runner runner, HeldDevice device, Ticker clock) {
+    this.runner = runner;
     this.device = device;
     this.clock = clock;
-    this.env = env;
     reset();
   }
 
-  /** Forgets the earlier results, because the services are not expected to answer now. */
+  /** Ends a run and forgets the earlier results, because the services need not answer now. */
   void reset() {
+    run.ifPresent(command -> command.cancel(false));
     run = Optional.empty();
     error = Optional.empty();
     hasPassed = false;
@@ -83,59 +87,35 @@ final class HealthCheck {
                   .formatted(health.timeout().toSeconds(), error.orElse("it does not return"))));
     }
     if (run.isEmpty() && now >= nextRunNanos) {
-      run = Optional.of(start(health));
+      run = Optional.of(runner.start(health));
     }
     return Optional.empty();
   }
 
-  /** Waits until the command succeeds, or until the services count as failed. */
-  Optional<Fault> awaitSuccess(Health health, Action action) throws IOException {
+  /**
+   * Waits until the command succeeds, or until the services count as failed.
+   *
+   * @param applies ends the wait without a failure when it becomes false
+   */
+  Optional<Fault> awaitSuccess(Health health, Condition applies, Action action) throws IOException {
     reset();
-    while (true) {
+    while (applies.holds()) {
       Optional<Fault> fault = poll(health);
       if (fault.isPresent() || hasPassed) {
         return fault;
       }
       action.pause(START_INTERVAL);
     }
+    reset();
+    return Optional.empty();
   }
 
   /** Runs the command once, against services that should already pass it. */
   Optional<Fault> test(Health health, Action action) throws IOException {
     reset();
+    run = Optional.of(runner.start(health));
     return action
-        .await(start(health))
+        .await(run.get())
         .map(text -> Fault.of("the health command fails (%s)".formatted(text)));
-  }
-
-  private CompletableFuture<Optional<String>> start(Health health) {
-    return Await.start(
-        env::ioWhenPossible,
-        () -> {
-          try {
-            var _ = programs.run(command(health));
-            return Optional.empty();
-          } catch (ProgramFailedException e) {
-            return Optional.of(e.output().isEmpty() ? "it has printed nothing" : e.output());
-          }
-        });
-  }
-
-  /** Any host can set the command, so it gets no privileges, and its output is limited. */
-  static List<String> command(Health health) {
-    return List.of(
-        "timeout",
-        "--signal=KILL",
-        health.timeout().toSeconds() + "s",
-        "setpriv",
-        "--reuid=65534",
-        "--regid=65534",
-        "--clear-groups",
-        "--no-new-privs",
-        "--reset-env",
-        "/bin/bash",
-        "-c",
-        "set -o pipefail; /bin/sh -c \"$0\" 2>&1 | tail -c 300",
-        health.command());
   }
 }

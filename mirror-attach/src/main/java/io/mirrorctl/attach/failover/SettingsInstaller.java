@@ -6,6 +6,7 @@ import io.mirrorctl.attach.failover.GuardedServices.Fault;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.nbd.failover.FailoverSettings;
 import io.mirrorctl.nbd.failover.FailoverSettings.Health;
+import io.mirrorctl.node.host.SystemdUnit;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
@@ -91,13 +92,24 @@ final class SettingsInstaller {
     FailoverConfig next;
     try {
       next = installation.prepare(stored, settings);
+      if (live && !stored.address().equals(next.address()) && !files.hasOwnGuard()) {
+        throw new IOException(
+            "the guard was started before an upgrade, and may not follow a change of the address; first run mirrorctl move "
+                + stored.array());
+      }
     } catch (IOException e) {
       fail(settings, String.valueOf(e.getMessage()), clock.read() + RETRY_INTERVAL.toNanos());
       return;
     }
+    List<String> active = live ? activeUnits() : List.of();
+    List<String> added = new ArrayList<>(live ? next.units() : List.of());
+    added.removeAll(stored.units());
     Optional<Fault> fault;
     try {
-      fault = switchUnits(stored, next, live, action);
+      fault = switchUnits(stored, next, added, action);
+      if (fault.isEmpty()) {
+        fault = findCollateralStop(active, next);
+      }
       if (fault.isEmpty() && live) {
         fault = checkHealth(next, action);
       }
@@ -112,8 +124,9 @@ final class SettingsInstaller {
       // Each further attempt would interrupt the removed units again.
       long retry = live ? Long.MAX_VALUE : clock.read() + RETRY_INTERVAL.toNanos();
       try {
-        var _ = switchUnits(next, stored, live, action);
+        var _ = switchUnits(next, stored, active, action);
       } finally {
+        health.reset();
         fail(settings, fault.get().reason(), retry);
       }
       return;
@@ -132,8 +145,26 @@ final class SettingsInstaller {
     lease.installFailed(settings, reason);
   }
 
+  private List<String> activeUnits() throws IOException {
+    return units.snapshot().lasting().stream()
+        .filter(SystemdUnit::isActive)
+        .map(SystemdUnit::name)
+        .toList();
+  }
+
+  /** systemd also stops the units that require a removed one. */
+  private Optional<Fault> findCollateralStop(List<String> wereActive, FailoverConfig next)
+      throws IOException {
+    return units.snapshot().lasting().stream()
+        .filter(unit -> unit.isDown() && wereActive.contains(unit.name()))
+        .findFirst()
+        .filter(_ -> !next.units().containsAll(stored.units()))
+        .map(unit -> Fault.of(unit.name() + " needs a removed unit, and has stopped with it"));
+  }
+
   private Optional<Fault> switchUnits(
-      FailoverConfig from, FailoverConfig to, boolean live, Action action) throws IOException {
+      FailoverConfig from, FailoverConfig to, List<String> toStart, Action action)
+      throws IOException {
     Set<String> removed = new LinkedHashSet<>(from.units().reversed());
     removed.addAll(installation.boundUnits(to.array()));
     to.boundUnits().forEach(removed::remove);
@@ -147,17 +178,9 @@ final class SettingsInstaller {
     units.resetFailures(List.copyOf(removed));
     action.check();
     installation.bind(to);
-    List<String> added = new ArrayList<>(to.units());
-    added.removeAll(from.units());
-    if (live && !from.address().equals(to.address()) && !files.hasOwnGuard()) {
-      // Only this supervisor's script is known to follow the change. The controller restarts it.
-      stop(units.guard(), action);
-      units.use(to);
-      return Optional.empty();
-    }
     units.use(to);
-    units.resetFailures(added);
-    return live ? starter.start(added, action) : Optional.empty();
+    units.resetFailures(toStart);
+    return starter.start(toStart, action);
   }
 
   private void stop(String unit, Action action) throws IOException {
@@ -174,12 +197,13 @@ final class SettingsInstaller {
 
   /** A command that cannot succeed would otherwise make the services fail on every host. */
   private Optional<Fault> checkHealth(FailoverConfig next, Action action) throws IOException {
-    if (next.health().isEmpty() || !units.areAllActive(units.snapshot())) {
+    boolean isUndo = next.settings().withRevision(stored.revision()).equals(stored.settings());
+    if (next.health().isEmpty() || isUndo || !units.snapshot().isServing()) {
       return Optional.empty();
     }
     Health command = next.health().get();
     return next.units().equals(stored.units()) && next.address().equals(stored.address())
         ? health.test(command, action)
-        : health.awaitSuccess(command, action);
+        : health.awaitSuccess(command, () -> units.snapshot().isServingSoon(), action);
   }
 }

@@ -153,9 +153,22 @@ final class SupervisedDevice implements HeldDevice {
   @Override
   public void abort() throws IOException {
     if (!isAttachedWithoutFailover()) {
-      DeviceStack stack = release.stack();
-      attachments.abort(config.array());
-      stack.discard(this::note);
+      FailoverDirectory files = FailoverDirectory.of(config.array());
+      try {
+        rememberStack(files);
+      } finally {
+        attachments.abort(config.array());
+      }
+      DeviceStack.decode(files.read(FailoverDirectory.File.STACK).orElse("")).discard(this::note);
+      files.delete(FailoverDirectory.File.STACK);
+    }
+  }
+
+  /** An abort that is repeated after an interruption no longer finds the device. */
+  private synchronized void rememberStack(FailoverDirectory files) throws IOException {
+    DeviceStack stack = release.stack();
+    if (!stack.layers().isEmpty()) {
+      files.write(FailoverDirectory.File.STACK, stack.encode());
     }
   }
 }

@@ -83,7 +83,7 @@ class FailoverControllerTest {
         };
     controller =
         new FailoverController(
-            config, files, host, new Systemd(host), host, new Log(), clock, Env.system());
+            config, files, host, new Systemd(host), host, host, new Log(), clock, Env.system());
   }
 
   @AfterEach
@@ -518,6 +518,38 @@ class FailoverControllerTest {
       return !reports.isEmpty();
     });
     assertThat(nextReport()).startsWith("failed the health command has not succeeded for 5 s");
+  }
+
+  @Test
+  void aUnitThatAnotherRequiresIsNotRemoved() throws Exception {
+    var _ = start();
+    host.required = DB;
+    controller.install(settings(1, WEB));
+
+    assertThat(nextReport()).startsWith("installFailed " + WEB + " needs a removed unit");
+    assertThat(host.takeEvents()).containsExactly("stop " + DB, "start " + DB, "start " + WEB);
+  }
+
+  @Test
+  void aChangeThatFailsTheHealthCommandLeavesTheServicesRunning() throws Exception {
+    var _ = start();
+    controller.install(withHealth(1));
+    assertThat(nextReport()).isEqualTo("installed 1");
+
+    controller.install(
+        new FailoverSettings(
+            Optional.of("/data"),
+            List.of(DB, WEB, "harmful.service"),
+            Optional.empty(),
+            withHealth(2).health(),
+            2));
+    until(() -> {
+      now += Duration.ofSeconds(1).toNanos();
+      return !reports.isEmpty();
+    });
+    assertThat(nextReport()).startsWith("installFailed the health command");
+    awaitQueries(4);
+    assertThat(reports).isEmpty();
   }
 
   private static FailoverSettings settings(long revision, String... units) {

@@ -1,7 +1,6 @@
 package io.mirrorctl.attach.failover;
 
 import static org.assertj.core.api.Assertions.assertThat;
-import static org.assertj.core.api.Assertions.assertThatIOException;
 import static org.awaitility.Awaitility.await;
 
 import com.google.common.base.Ticker;
@@ -9,12 +8,10 @@ import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.failover.FailoverSettings.Health;
-import io.mirrorctl.node.host.HostPrograms;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.Optional;
-import java.util.concurrent.Semaphore;
-import org.junit.jupiter.api.AfterEach;
+import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 
 class HealthCheckTest {
@@ -22,29 +19,18 @@ class HealthCheckTest {
 
   private final ModelHost device = new ModelHost();
 
-  /** The command succeeds once for each permit, and hangs without one. */
-  private final Semaphore answers = new Semaphore(0);
-
+  private CompletableFuture<Optional<String>> lastRun = new CompletableFuture<>();
   private long now;
   private final HealthCheck check =
       new HealthCheck(
-          _ -> {
-            answers.acquireUninterruptibly();
-            return "";
-          },
+          _ -> lastRun = new CompletableFuture<>(),
           device,
           new Ticker() {
             @Override
             public long read() {
               return now;
             }
-          },
-          Env.system());
-
-  @AfterEach
-  void endCommands() {
-    answers.release(10);
-  }
+          });
 
   @Test
   void aCommandThatHangsIsAFailureAfterItsTimeout() throws IOException {
@@ -65,16 +51,8 @@ class HealthCheckTest {
   @Test
   void aSlowAnswerIsEnough() throws IOException {
     assertThat(pollFor(58)).isEmpty();
-    answers.release();
-    // Only a new run can take the place of the one that has answered.
-    await().atMost(Await.DEFAULT_TIMEOUT).until(() -> answers.availablePermits() == 0);
-    device.hasRequests = true;
-    await()
-        .atMost(Await.DEFAULT_TIMEOUT)
-        .pollInSameThread()
-        .until(() -> pollFor(20).isEmpty() && answers.hasQueuedThreads());
-    device.hasRequests = false;
-    assertThat(pollFor(58)).isEmpty();
+    lastRun.complete(Optional.empty());
+    assertThat(pollFor(60)).isEmpty();
   }
 
   @Test
@@ -87,15 +65,35 @@ class HealthCheckTest {
   @Test
   void theCommandHasNoPrivilegesAndItsOutputIsLimited() throws IOException {
     HostPrerequisites.requireRoot();
-    assertThat(run("echo \"$(id -u) '%n'\"")).isEqualTo("65534 '%n'");
-    assertThat(run("head -c 1000000 /dev/zero | tr '\\0' x")).hasSize(300);
-    assertThatIOException()
-        .isThrownBy(() -> run("echo down >&2; exit 3"))
-        .withMessageEndingWith("down");
+    assertThat(start("echo \"$(id -u) '%n'\" >&2; false").join()).contains("65534 '%n'");
+    assertThat(start("seq 1000000; false").join().orElseThrow()).hasSizeBetween(290, 300);
+    assertThat(start("exit 3").join()).contains("exit status 3");
+    assertThat(start("seq 1000000").join()).isEmpty();
   }
 
-  private static String run(String command) throws IOException {
-    return HostPrograms.LOCAL.run(HealthCheck.command(new Health(command, Await.DEFAULT_TIMEOUT)));
+  @Test
+  void aResetKillsTheCommand() throws IOException {
+    HostPrerequisites.requireRoot();
+    var real = new HealthCheck(new HealthCommand(Env.system()), device, Ticker.systemTicker());
+    var _ = real.poll(new Health("sleep 86399", Duration.ofHours(24)));
+    ProcessHandle sleep =
+        await()
+            .atMost(Await.DEFAULT_TIMEOUT)
+            .until(
+                () ->
+                    ProcessHandle.current()
+                        .descendants()
+                        .filter(one -> one.info().commandLine().orElse("").endsWith("/sleep 86399"))
+                        .findFirst(),
+                Optional::isPresent)
+            .orElseThrow();
+
+    real.reset();
+    await().atMost(Await.DEFAULT_TIMEOUT).until(() -> sleep.info().command().isEmpty());
+  }
+
+  private static CompletableFuture<Optional<String>> start(String command) throws IOException {
+    return new HealthCommand(Env.system()).start(new Health(command, Await.DEFAULT_TIMEOUT));
   }
 
   private Optional<String> pollFor(int seconds) throws IOException {

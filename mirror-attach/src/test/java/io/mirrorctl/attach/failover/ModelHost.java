@@ -26,7 +26,7 @@ import java.util.stream.Collectors;
  * A model of the units and the device of one array, which records what is done to them. The
  * scenarios of {@code packaging/try-cluster} run the same cases with a real systemd.
  */
-final class ModelHost implements HostPrograms, HeldDevice, Installation {
+final class ModelHost implements HostPrograms, HeldDevice, Installation, HealthCheck.Runner {
   static final String MOUNT = "data.mount";
   static final String GUARD = "mirrorctl-guard@vol.service";
   static final List<String> SERVICES = List.of("db.service", "web.service");
@@ -46,6 +46,10 @@ final class ModelHost implements HostPrograms, HeldDevice, Installation {
   volatile String unitPath = "";
   volatile String program = "/bin/true";
   volatile List<String> bound = SERVICES;
+
+  /** A unit that the last service requires. */
+  volatile String required = "";
+
   volatile boolean hasRequests;
   volatile boolean healthy = true;
 
@@ -99,9 +103,6 @@ final class ModelHost implements HostPrograms, HeldDevice, Installation {
 
   @Override
   public String run(List<String> command) throws IOException {
-    if (command.getFirst().equals("timeout")) {
-      return new ExitResult(healthy ? 0 : 1, "no response").checkedOutput(command);
-    }
     return systemctl(command.subList(1, command.size())).checkedOutput(command);
   }
 
@@ -144,6 +145,9 @@ final class ModelHost implements HostPrograms, HeldDevice, Installation {
         && !(unit.equals(MOUNT) && busy)) {
       events.add(verb + " " + unit);
       set(subState, unit);
+      if (unit.equals(required)) {
+        set("dead", SERVICES.getLast());
+      }
     }
   }
 
@@ -190,6 +194,12 @@ final class ModelHost implements HostPrograms, HeldDevice, Installation {
       throw new IllegalStateException("a defect");
     }
     return runs(MOUNT);
+  }
+
+  @Override
+  public CompletableFuture<Optional<String>> start(FailoverSettings.Health health) {
+    return CompletableFuture.completedFuture(
+        Optional.of("no response").filter(_ -> !healthy || runs("harmful.service")));
   }
 
   @Override

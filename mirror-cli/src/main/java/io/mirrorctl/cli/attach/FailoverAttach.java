@@ -322,7 +322,10 @@ record FailoverAttach(
                     array,
                     online.isPresent()
                         ? "no host has taken the array"
-                        : "this host has not reported to the cluster"));
+                        : "this host has not reported to the cluster"
+                            + (identity.config().settings().needCurrentRelease()
+                                ? ", which it cannot while mirrorctl upgrade lists an old attach service"
+                                : "")));
       }
     }
   }
@@ -332,7 +335,9 @@ record FailoverAttach(
     Optional<String> obstacle = record.obstacle(self);
     if (self.adoption().isEmpty()
         && (config.settings().needCurrentRelease() || !record.isUpToDate(self))) {
-      obstacle = Optional.of("the attach service still runs release 0.6; run mirrorctl upgrade");
+      obstacle =
+          Optional.of(
+              "the attach service still runs release 0.6; run mirrorctl upgrade, which explains how to restart it");
     }
     if (obstacle.isPresent()) {
       throw new CommandException(

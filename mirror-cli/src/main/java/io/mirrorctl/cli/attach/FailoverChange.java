@@ -9,6 +9,7 @@ import io.mirrorctl.nbd.failover.FailoverRecord.Candidate;
 import io.mirrorctl.nbd.failover.FailoverRequest;
 import io.mirrorctl.nbd.failover.FailoverSettings;
 import io.mirrorctl.nbd.failover.FailoverView;
+import io.mirrorctl.nbd.failover.HostProfile;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
@@ -31,28 +32,32 @@ record FailoverChange(
   FailoverRecord run(FailoverRecord before, FailoverSettings wanted)
       throws IOException, InterruptedException {
     FailoverSettings old = before.sharedSettings();
-    boolean isKnown = before.candidates().stream().allMatch(one -> before.obstacle(one).isEmpty());
-    // A new revision also makes a host try again that could not install the same settings.
-    boolean isNew = !wanted.equals(old) || !isKnown;
+    boolean isNew = !wanted.equals(old);
     FailoverSettings next = wanted.withRevision(old.revision() + (isNew ? 1 : 0));
     if (isNew) {
       cluster.requireCurrentRelease();
       check(old, next);
-      configure(next);
+      var _ = cluster.run(new FailoverRequest.Configure(cluster.uuid(), next.toMap()));
     }
-    FailoverRecord after = awaitHosts(next);
-    Optional<String> holder = after.holder().map(FailoverRecord.Holder::host);
-    Optional<String> refusal = holder.flatMap(after::candidate).flatMap(after::obstacle);
-    if (refusal.isPresent() && !wanted.equals(old)) {
-      FailoverSettings restored = old.withRevision(next.revision() + 1);
-      configure(restored);
-      var _ = awaitHosts(restored);
-      throw new CommandException(
-          ExitCode.FAILED,
-          "on %s, %s. The change has been undone".formatted(holder.orElseThrow(), refusal.get()));
+    FailoverRecord after = awaitHosts(next.revision());
+    if (after.sharedSettings().revision() > next.revision()) {
+      throw new CommandException(ExitCode.FAILED, whyReplaced(after, next.revision()));
     }
     report(after);
     return after;
+  }
+
+  private String whyReplaced(FailoverRecord record, long revision) {
+    Optional<String> holder = record.holder().map(FailoverRecord.Holder::host);
+    return holder
+        .flatMap(record::candidate)
+        .flatMap(Candidate::adoption)
+        .flatMap(HostProfile.Adoption::obstacle)
+        .filter(obstacle -> obstacle.revision() == revision)
+        .map(obstacle ->
+            "on %s, %s. The change has been undone"
+                .formatted(holder.orElseThrow(), obstacle.reason()))
+        .orElse("the settings have changed again; see mirrorctl failover " + array);
   }
 
   private void check(FailoverSettings old, FailoverSettings next) throws IOException {
@@ -69,22 +74,12 @@ record FailoverChange(
     }
   }
 
-  private void configure(FailoverSettings settings) throws IOException, InterruptedException {
-    var _ = cluster.run(new FailoverRequest.Configure(cluster.uuid(), settings.toMap()));
-  }
-
   /** A unit may take any time to start or stop, and a host that dies goes offline. */
-  private FailoverRecord awaitHosts(FailoverSettings settings)
-      throws IOException, InterruptedException {
+  private FailoverRecord awaitHosts(long revision) throws IOException, InterruptedException {
     long noteTime = env.millis() + NOTE_DELAY.toMillis();
     while (true) {
       FailoverView view = cluster.poll();
       FailoverRecord record = view.record();
-      if (record.sharedSettings().revision() > settings.revision()) {
-        throw new CommandException(
-            ExitCode.FAILED,
-            "another command has changed the settings again; see mirrorctl failover " + array);
-      }
       List<String> pending =
           record.candidates().stream()
               .filter(one -> one.state() == FailoverRecord.State.ONLINE)
@@ -92,7 +87,7 @@ record FailoverChange(
               .filter(one -> !record.isUpToDate(one) && record.obstacle(one).isEmpty())
               .map(Candidate::host)
               .toList();
-      if (pending.isEmpty() && record.sharedSettings().revision() == settings.revision()) {
+      if (pending.isEmpty() && record.sharedSettings().revision() >= revision) {
         return record;
       }
       if (env.millis() > noteTime) {

@@ -61,8 +61,7 @@ public final class ExternalProgramRunner {
       this.output = output;
     }
 
-    /** Returns the standard output and standard error of the program. */
-    public String output() {
+    String output() {
       return output;
     }
   }

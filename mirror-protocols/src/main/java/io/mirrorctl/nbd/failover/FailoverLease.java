@@ -112,6 +112,7 @@ public final class FailoverLease {
 
   private Enrollment enrollment;
   private long latestRevision;
+  private Optional<HostProfile.Obstacle> obstacle = Optional.empty();
   private UUID client;
   private Phase phase;
   private long deadlineNanos;
@@ -237,13 +238,19 @@ public final class FailoverLease {
 
   /** Reports that the settings of {@link FailoverHost#install} are in effect and stored. */
   public void installed(FailoverSettings settings) {
-    report(() -> enrollment = enrollment.with(settings.toMap(), Optional.empty()));
+    report(() -> {
+      // A command still needs the reason why its change has been undone.
+      obstacle = obstacle.filter(last -> last.revision() != settings.revision());
+      enrollment = enrollment.with(settings.toMap(), obstacle);
+    });
   }
 
   /** Reports that this host keeps its earlier settings. It then cannot acquire the array. */
   public void installFailed(FailoverSettings settings, String reason) {
-    var obstacle = Optional.of(new HostProfile.Obstacle(settings.revision(), reason));
-    report(() -> enrollment = enrollment.with(enrollment.settings(), obstacle));
+    report(() -> {
+      obstacle = Optional.of(new HostProfile.Obstacle(settings.revision(), reason));
+      enrollment = enrollment.with(enrollment.settings(), obstacle);
+    });
   }
 
   /** Reports that a node has refused the attachment permanently. */

@@ -312,7 +312,7 @@ public final class FailoverRules {
       if (host.adoption().isEmpty() && (holds || host.state() == State.ONLINE)) {
         throw new RuleViolation(
             Refusal.EARLIER_RELEASE,
-            "%1$s would not follow the change, because its attach service runs release 0.6; install this release on %1$s, and run mirrorctl upgrade there"
+            "%1$s would not follow the change, because its attach service runs release 0.6; install this release on %1$s, run mirrorctl upgrade there, and restart the attach service as it advises"
                 .formatted(host.host()));
       }
     }
@@ -433,6 +433,7 @@ public final class FailoverRules {
                 beat.running(),
                 beat.connected(),
                 beat.inactive()));
+    undoRejectedChange(beat);
     if (beat.failedMove().isPresent()
         && move.filter(planned -> planned.id() == beat.failedMove().get().id()).isPresent()) {
       failedMove = beat.failedMove();
@@ -452,6 +453,17 @@ public final class FailoverRules {
           bestStandby()
               .filter(host -> host.failure().isEmpty() || beat.failure().isPresent())
               .map(host -> new Move(-1 - renewals, host.host(), true, reason, false));
+    }
+  }
+
+  /** Settings that a running holder has rejected would make the next takeover fail. */
+  private void undoRejectedChange(Heartbeat beat) {
+    Enrollment own = beat.enrollment();
+    if (isFromHost
+        && beat.running()
+        && isOutdated(own)
+        && draft().candidate(own.host()).flatMap(draft()::obstacle).isPresent()) {
+      settings = FailoverSettings.of(own.settings()).withRevision(revision() + 1).toMap();
     }
   }
 

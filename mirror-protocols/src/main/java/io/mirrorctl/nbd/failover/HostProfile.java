@@ -26,7 +26,7 @@ public record HostProfile(
    * How far a host has followed the changes of the {@link FailoverSettings}.
    *
    * @param installed the revision that is in effect on the host
-   * @param obstacle why it has not installed a later one
+   * @param obstacle the last revision that it has not been able to install
    */
   public record Adoption(long installed, Optional<Obstacle> obstacle) {}
 

@@ -241,11 +241,14 @@ class OutsideClientsTest {
       assertThat(failover.execute(requests).get())
           .map(answer::equals)
           .containsExactly(false, true, false, true);
-      assertThat(executed).containsExactly(requests.get(1), requests.get(3));
+      assertThat(executed)
+          .containsExactly(
+              new FailoverRequest.FromOutside(requests.get(1)),
+              new FailoverRequest.FromOutside(requests.get(3)));
       grant(true);
       executed.clear();
       var _ = failover.execute(requests).get();
-      assertThat(executed).containsExactly(requests.get(1));
+      assertThat(executed).containsExactly(new FailoverRequest.FromOutside(requests.get(1)));
     }
   }
 

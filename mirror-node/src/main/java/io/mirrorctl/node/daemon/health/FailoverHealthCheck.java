@@ -148,7 +148,7 @@ final class FailoverHealthCheck {
     if (host.adoption().isEmpty()) {
       return finding
           .cause("its attach service runs release 0.6")
-          .advice("Install this release there, and run:")
+          .advice("Install this release there. This command explains how to restart the service:")
           .command("mirrorctl upgrade")
           .host(host.host());
     }

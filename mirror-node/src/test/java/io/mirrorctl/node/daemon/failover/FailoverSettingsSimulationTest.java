@@ -115,6 +115,23 @@ class FailoverSettingsSimulationTest {
   }
 
   @Test
+  void aChangeThatTheHolderRejectsIsUndone() {
+    run((world, holder) -> {
+      FailoverSettings before = world.record().sharedSettings();
+      holder.installFails = true;
+      accept(world, holder, world.change("a.service"));
+      world.await(
+          "the change is undone",
+          ofSeconds(10),
+          () -> world.record().sharedSettings().equals(before.withRevision(2)));
+
+      holder.installFails = false;
+      awaitRevision(world, 2);
+      assertThat(holder.starts).as("starts").isEqualTo(1);
+    });
+  }
+
+  @Test
   void aChangeSurvivesTheLossOfTheRecord() {
     run((world, holder) -> {
       SimulatedCandidate late = world.others(holder).getFirst();

@@ -297,6 +297,13 @@ class PlantedFailoverBugsTest {
               SETTINGS + "aChangeSurvivesTheLossOfTheRecord",
               "the revision"),
           bug(
+              "rejected: settings that the holder has rejected stay",
+              RULES,
+              "undoRejectedChange(beat);",
+              "",
+              SETTINGS + "aChangeThatTheHolderRejectsIsUndone",
+              "until the change is undone"),
+          bug(
               "outsider: an outside client chooses the units of the hosts",
               RULES,
               "if (!isFromHost)",

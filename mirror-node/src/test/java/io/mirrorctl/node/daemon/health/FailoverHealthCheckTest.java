@@ -131,6 +131,47 @@ class FailoverHealthCheckTest {
         .containsExactly("failover-no-standby warning");
   }
 
+  /** Returns a record after a change, in which the standby h2 is as given. */
+  private static FailoverView changed(Optional<HostProfile.Adoption> standby) {
+    List<Candidate> hosts =
+        List.of(
+            adopting("h1", Optional.of(new HostProfile.Adoption(1, Optional.empty()))),
+            adopting("h2", standby));
+    var holder = new Holder(new UUID(1, 1), "h1", 15_000, true, true);
+    return new FailoverView(
+        new FailoverRecord(
+            "vol",
+            Map.of("revision", "1"),
+            1,
+            1,
+            Optional.of(holder),
+            Optional.empty(),
+            hosts,
+            false,
+            Optional.empty(),
+            Optional.empty(),
+            Optional.empty()),
+        false);
+  }
+
+  private static Candidate adopting(String host, Optional<HostProfile.Adoption> adoption) {
+    var profile = new HostProfile(Optional.of(host), List.of(), adoption);
+    return new Candidate(host, State.ONLINE, true, Optional.empty(), 1, 1, Optional.of(profile));
+  }
+
+  @Test
+  void aChangeOfTheSettingsIsNoWarningUnlessAHostCannotFollow() {
+    var installing = new HostProfile.Adoption(0, Optional.empty());
+    var stuck = new HostProfile.Adoption(0, Optional.of(new HostProfile.Obstacle(1, "no unit")));
+
+    assertThat(codes(problems(changed(Optional.of(installing)), BOTH_RUN, 0)))
+        .containsExactly("failover-no-standby info", "failover-old-settings info");
+    assertThat(codes(problems(changed(Optional.of(stuck)), BOTH_RUN, 0)))
+        .containsExactly("failover-no-standby warning", "failover-old-settings warning");
+    assertThat(problems(changed(Optional.empty()), BOTH_RUN, 0).getLast().command())
+        .contains("mirrorctl upgrade");
+  }
+
   @Test
   void aStartThatHangsBecomesCritical() {
     long limit = FailoverHealthCheck.TRANSITION_LIMIT.toMillis();
