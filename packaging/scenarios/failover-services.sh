@@ -131,7 +131,7 @@ check_changes() {
   step "a change of the settings restarts nothing else, and one that fails is undone"
   before=$(app_run h1)
   for host in h1 h2; do
-    printf '%s\n' '[Service]' 'ExecStartPre=/bin/test ! -e /root/broken' 'ExecStart=/bin/sleep infinity' Restart=on-failure \
+    printf '%s\n' '[Service]' 'ExecStartPre=/bin/test ! -e /root/failing' 'ExecStart=/bin/sleep infinity' Restart=on-failure \
       RestartSec=5 >"$work/$host/etc/systemd/system/extra.service"
   done
   refused h3 'on h1, .*no unit nope.service.*undone' 'mirrorctl failover vol --add nope'
@@ -139,9 +139,9 @@ check_changes() {
   refused h3 'no such unit' 'mirrorctl failover vol --remove extra'
   refused h3 'another host already uses' 'mirrorctl failover vol --address 192.0.2.2/24'
   refused h3 'health command fails.*not found.*undone' 'mirrorctl failover vol --health typo'
-  on h1 'touch broken'
+  on h1 'touch failing'
   refused h3 'on h1, extra.service (did not start|keeps restarting).*undone' 'mirrorctl failover vol --add extra'
-  on h1 'rm broken; mirrorctl failover vol --add extra --address 192.0.2.50/24'
+  on h1 'rm failing; mirrorctl failover vol --add extra --address 192.0.2.50/24'
   await "the new address" on h3 'timeout 3 bash -c ": </dev/tcp/192.0.2.50/7000"'
   on h1 'systemctl is-active extra; ! ip address | grep db8::50'
   on h2 'mirrorctl failover vol --address 2001:db8::50/64'
@@ -151,11 +151,11 @@ check_changes() {
   [[ $(app_run h1) == "$before" ]] || fail "a change has restarted the service"
 
   step "a move to a host on which a unit keeps restarting fails, and the services return"
-  on h2 'touch broken'
+  on h2 'touch failing'
   refused h3 'on h2, extra.service' 'mirrorctl move vol --to h2'
   runs_on h1
   prints 'last move: from h2 to h1' on h3 'mirrorctl status || true'
-  on h2 'rm broken; mirrorctl failover vol --resume'
+  on h2 'rm failing; mirrorctl failover vol --resume'
 
   step "a host that has missed a change installs it, and cannot take over before that"
   on h2 'mirrorctl detach vol'
