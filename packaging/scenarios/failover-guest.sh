@@ -22,7 +22,7 @@ build_guest() {
 /bin/busybox --install -s /bin
 mount -t devtmpfs dev /dev; mount -t proc proc /proc
 for module in /modules/*; do insmod $module; done
-(dd if=/dev/input/event0 of=/dev/null bs=24 count=1 2>/dev/null; echo "shutdown"; poweroff -f) &
+for button in /dev/input/event*; do (dd if=$button of=/dev/null bs=24 count=1 2>/dev/null; echo shutdown; poweroff -f) & done
 boot=$(cat /proc/sys/kernel/random/boot_id) n=$(head -c 16777216 /dev/vda | tr -d '\0' | wc -l)
 while echo "entry $n $boot" | dd of=/dev/vda bs=4096 seek=$n conv=sync,fsync,notrunc 2>/dev/null; do
   echo "entry $n $boot"
