@@ -10,6 +10,7 @@ import io.mirrorctl.nbd.ClientTlsPolicy;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.PoolProtocol;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.net.TlsContexts;
@@ -222,7 +223,7 @@ final class HandshakeOptionChannel {
    * @throws DeviceException if the server requires TLS first
    */
   Reply readReply(int option) throws IOException {
-    String description = "answer to option " + option;
+    String description = "answer to " + describe(option);
     requireBytes(NbdProtocolConstants.OPTION_REPLY_HEADER_BYTES, description);
     long magic = in.getLong();
     int repliedOption = in.getInt();
@@ -244,6 +245,20 @@ final class HandshakeOptionChannel {
       throw unsupported("the server requires TLS; write nbds:// instead of nbd://");
     }
     return new Reply(type, ByteBuffer.wrap(data));
+  }
+
+  /** Names an option for an operator, to whom its number means nothing. */
+  private static String describe(int option) {
+    return switch (option) {
+      case NbdProtocolConstants.OPT_STARTTLS -> "the request for TLS";
+      case NbdProtocolConstants.OPT_GO, NbdProtocolConstants.OPT_INFO ->
+          "the request for an export";
+      case NbdProtocolConstants.OPT_FENCE -> "a fencing request";
+      case NbdProtocolConstants.OPT_FAILOVER -> "a failover request";
+      case NbdProtocolConstants.OPT_REPLICATE -> "a replication request";
+      case PoolProtocol.OPT_POOL -> "a pool request";
+      default -> "a handshake request";
+    };
   }
 
   private void requireBytes(int bytes, String what) throws IOException {
@@ -307,9 +322,13 @@ final class HandshakeOptionChannel {
       }
     }
 
-    /** Returns the exception for this error reply. It includes the server's explanation, if any. */
+    /**
+     * Returns the exception for this error reply. It includes the server's explanation, unless the
+     * message already says the same.
+     */
     DeviceException toException(IoFailure kind, String message) {
-      var refusal = new DeviceException(kind, message + messageSuffix());
+      var refusal =
+          new DeviceException(kind, message.contains(text()) ? message : message + messageSuffix());
       return data.hasRemaining() ? refusal.selfExplanatory() : refusal;
     }
 
@@ -318,9 +337,11 @@ final class HandshakeOptionChannel {
      * message.
      */
     String messageSuffix() {
-      return data.hasRemaining()
-          ? "; it says " + printable(UTF_8.decode(data.duplicate()).toString())
-          : "";
+      return data.hasRemaining() ? "; it says " + printable(text()) : "";
+    }
+
+    private String text() {
+      return UTF_8.decode(data.duplicate()).toString();
     }
   }
 

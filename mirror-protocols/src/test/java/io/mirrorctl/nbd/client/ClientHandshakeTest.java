@@ -3,6 +3,7 @@ package io.mirrorctl.nbd.client;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceException;
@@ -190,6 +191,25 @@ class ClientHandshakeTest {
             .reply(NbdProtocolConstants.OPT_GO, NbdProtocolConstants.REP_ACK)
             .bytes();
     assertThat(negotiate(recording).allocationContext()).isEmpty();
+  }
+
+  @Test
+  void aRefusalDoesNotSayTheSameTwice() throws IOException {
+    byte[] recording =
+        withoutChunks()
+            .reply(
+                NbdProtocolConstants.OPT_GO,
+                NbdProtocolConstants.REP_ERR_UNKNOWN,
+                "no export \"disk\"".getBytes(UTF_8))
+            .bytes();
+    assertThatThrownBy(() -> negotiate(recording))
+        .hasMessageEndingWith("the server has no export \"disk\"");
+  }
+
+  @Test
+  void aMissingAnswerIsDescribedWithoutTheNumberOfItsOption() {
+    assertThatThrownBy(() -> negotiate(withoutChunks().bytes()))
+        .hasMessageContaining("answer to the request for an export");
   }
 
   @Test
