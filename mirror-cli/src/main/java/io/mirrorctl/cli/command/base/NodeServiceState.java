@@ -6,15 +6,18 @@ import io.mirrorctl.node.daemon.control.ControlSocketFile;
 import io.mirrorctl.node.host.Systemd;
 import io.mirrorctl.node.host.SystemdUnit;
 import java.io.IOException;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 
-/** What systemd knows about a node that does not answer on its control socket. */
+/** What the host knows about a node that does not answer on its control socket. */
 public enum NodeServiceState {
   /** The service is making its first attempt to start, or is queued for it. */
   STARTING,
   /** The service has exited, and systemd starts it again. */
   RESTARTING,
+  /** The host is a witness, which runs a ZooKeeper server but no node. */
+  WITNESS,
   /** The node is no service, or systemd is not starting it. */
   OTHER;
 
@@ -22,9 +25,16 @@ public enum NodeServiceState {
 
   /** Returns the state of the service that owns a socket. This method may block briefly. */
   public static NodeServiceState at(Path socket) {
-    return socket.equals(ControlSocketFile.SERVICE_PATH) && Systemd.runs(Path.of("/"))
-        ? of(Systemd.LOCAL)
-        : OTHER;
+    return socket.equals(ControlSocketFile.SERVICE_PATH) ? onHost(Path.of("/")) : OTHER;
+  }
+
+  /** Returns the state of the node's service on the host that has the given root directory. */
+  static NodeServiceState onHost(Path root) {
+    if (Files.exists(root.resolve("etc/mirrorctl/zoo.cfg"))
+        && Files.notExists(root.resolve("etc/mirrorctl/node.yaml"))) {
+      return WITNESS;
+    }
+    return Systemd.runs(root) ? of(Systemd.LOCAL) : OTHER;
   }
 
   /** Asks systemd for the state of the node that {@code setup} installs. */
@@ -42,10 +52,20 @@ public enum NodeServiceState {
     }
   }
 
-  /** Replaces the advice to start a node if systemd is already doing that. */
+  /**
+   * Replaces the advice to start a node if systemd is already doing that, or if the host needs
+   * none.
+   */
   public IOException explain(CommandException failure) {
     if (this == OTHER) {
       return failure;
+    }
+    if (this == WITNESS) {
+      return new CommandException(
+          ExitCode.NO_NODE,
+          "no node answers at %s, because this host is a witness and runs only a ZooKeeper server; run the command on a host that has a node"
+              .formatted(ControlSocketFile.SERVICE_PATH),
+          failure);
     }
     String reason =
         this == STARTING

@@ -127,8 +127,8 @@ record ClusterHealthCheck(
             cluster.peers().stream()
                 .filter(peer -> !peer.isSilent() && !reporting.contains(peer.incarnation()))
                 .map(peer ->
-                    "Node %s does not report its problems. It is starting or runs an earlier release."
-                        .formatted(peer.name())))
+                    "Node %s has not received the health report of %s yet, which is normal just after either has started."
+                        .formatted(self, peer.name())))
         .toList();
   }
 

@@ -10,6 +10,7 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.Set;
 import org.junit.jupiter.api.Test;
 
 class ClusterHealthCheckTest {
@@ -67,5 +68,17 @@ class ClusterHealthCheckTest {
         .update(() -> found)
         .getFirst()
         .command();
+  }
+
+  @Test
+  void aMissingReportDoesNotBlameTheOtherNode() {
+    var peer = new ClusterSnapshot.Peer("n2", 2, 2, 0, false, Optional.empty(), false);
+    var check = new ClusterHealthCheck("n1", snapshot(Optional.empty(), peer), List.of(), true);
+
+    assertThat(check.stalenessNotes(Set.of()))
+        .singleElement()
+        .asString()
+        .startsWith("Node n1 has not received the health report of n2 yet");
+    assertThat(check.stalenessNotes(Set.of(2L))).isEmpty();
   }
 }
