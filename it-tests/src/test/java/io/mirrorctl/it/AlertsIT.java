@@ -83,8 +83,8 @@ class AlertsIT {
 
     assertThat(subjects())
         .satisfiesExactly(
-            alert -> assertThat(alert).containsPattern(": alert-(warning|critical) m$"),
-            allClear -> assertThat(allClear).contains("info: all-clear"));
+            alert -> assertThat(alert).startsWith("Node n2 is down"),
+            allClear -> assertThat(allClear).startsWith("Resolved: Node n2 is down"));
   }
 
   private static boolean hasProblems(NodeProcess node, ProblemCode... codes) throws Exception {

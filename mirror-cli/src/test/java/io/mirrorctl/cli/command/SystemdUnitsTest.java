@@ -272,9 +272,16 @@ class SystemdUnitsTest {
     Process mail = script.redirectErrorStream(true).start();
 
     assertThat(new String(mail.getInputStream().readAllBytes(), UTF_8))
-        .containsPattern("^-s .*: warning: member-failed vol ops\n")
+        .containsPattern("^-s member-failed vol \\[warning from .*] ops\n")
         .contains("vol  /b failed: \"$(no) more\"");
     assertThat(mail.waitFor()).isZero();
+
+    String report = "WARNING: Node h3 is down.\n  mirrorctl attach" + " --start unit".repeat(30);
+    script.environment().put("MIRRORCTL_HEADLINE", "Node h3 is down");
+    script.environment().put("MIRRORCTL_REPORT", report);
+    assertThat(new String(script.start().getInputStream().readAllBytes(), UTF_8))
+        .startsWith("-s Node h3 is down [warning from ")
+        .contains("\n" + report + "\n");
   }
 
   @Test

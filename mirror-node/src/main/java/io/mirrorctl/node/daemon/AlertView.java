@@ -1,6 +1,8 @@
 package io.mirrorctl.node.daemon;
 
+import com.fasterxml.jackson.annotation.JsonCreator;
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
+import com.fasterxml.jackson.annotation.JsonProperty;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -53,10 +55,48 @@ public record AlertView(
    * @param key the identity of the finding, which is the same on all nodes. A problem that gets
    *     worse keeps its key and gains another finding
    * @param array the affected array, or an empty string
-   * @param text a human-readable description
+   * @param text a human-readable description on one line
+   * @param lines the paragraph for a mail: the headline, the remedy, the evidence and the effects.
+   *     It is empty for an event, and if the node runs 0.6
+   * @param cause the key of the finding whose paragraph lists this one as an effect, or an empty
+   *     string
+   * @param deferred whether a documented procedure passes through this condition, so that it needs
+   *     an alert only if it lasts longer than planned work may
    */
   @JsonIgnoreProperties(ignoreUnknown = true)
-  public record Finding(String key, Severity severity, String array, String text) {
+  public record Finding(
+      String key,
+      Severity severity,
+      String array,
+      String text,
+      List<String> lines,
+      String cause,
+      boolean deferred) {
+    /** Accepts the findings of 0.6, which end with the text. */
+    @JsonCreator
+    static Finding fromJson(
+        @JsonProperty("key") String key,
+        @JsonProperty("severity") Severity severity,
+        @JsonProperty("array") String array,
+        @JsonProperty("text") String text,
+        @JsonProperty("lines") @Nullable List<String> lines,
+        @JsonProperty("cause") @Nullable String cause,
+        @JsonProperty("deferred") @Nullable Boolean deferred) {
+      return new Finding(
+          key,
+          severity,
+          array,
+          text,
+          lines == null ? List.of() : lines,
+          cause == null ? "" : cause,
+          deferred != null && deferred);
+    }
+
+    /** Creates a finding that has only a text. */
+    public Finding(String key, Severity severity, String array, String text) {
+      this(key, severity, array, text, List.of(), "", false);
+    }
+
     /**
      * Returns the key of a problem.
      *

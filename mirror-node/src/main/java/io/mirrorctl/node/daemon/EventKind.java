@@ -143,7 +143,8 @@ public enum EventKind {
       Severity.WARNING, "This listener was too slow. `message` says how many events it missed."),
 
   ALL_CLEAR(
-      Severity.INFO, "For hooks that receive alerts: all problems of the incident have ended."),
+      Severity.INFO,
+      "For hooks that receive alerts: all problems of an incident have ended. `message` lists the warnings of other incidents that remain."),
   PROBLEM_RESOLVED(Severity.INFO, "A warning or a critical problem has ended."),
   NODE_STOPPING(Severity.INFO, "The node is shutting down on request.", "node"),
   NODE_REACHABLE(Severity.INFO, "The node that `monitor` watches responds again."),

@@ -31,6 +31,8 @@ import java.util.stream.Stream;
  * @param automatic the start of the advice that says what is already happening without an operator
  * @param host the host on which the command must run, or empty if any host with a node will do
  * @param details the evidence, such as error messages, one sentence each
+ * @param causedBy the dead node whose loss explains this problem. That node has a problem of its
+ *     own, such as {@code node-down}. A critical problem never has this value.
  */
 @Api
 @JsonIgnoreProperties(ignoreUnknown = true)
@@ -47,14 +49,48 @@ public record Problem(
     String headline,
     @JsonInclude(JsonInclude.Include.NON_ABSENT) Optional<String> automatic,
     @JsonInclude(JsonInclude.Include.NON_ABSENT) Optional<String> host,
-    @JsonSetter(nulls = Nulls.AS_EMPTY) List<String> details) {
+    @JsonSetter(nulls = Nulls.AS_EMPTY) List<String> details,
+    @JsonInclude(JsonInclude.Include.NON_ABSENT) Optional<String> causedBy) {
   /** Rejects missing values, except for the headline, which earlier releases omit. */
   public Problem {
     Stream.of(code, severity, array, subject, since, message, advice, command, automatic, host)
         .forEach(Objects::requireNonNull);
+    Objects.requireNonNull(causedBy);
     nodes = List.copyOf(nodes);
     headline = Objects.requireNonNullElse(headline, message);
     details = List.copyOf(details);
+  }
+
+  /** Creates a problem that is not the effect of another one. */
+  public Problem(
+      String code,
+      Severity severity,
+      String array,
+      String subject,
+      List<String> nodes,
+      Instant since,
+      String message,
+      String advice,
+      Optional<String> command,
+      String headline,
+      Optional<String> automatic,
+      Optional<String> host,
+      List<String> details) {
+    this(
+        code,
+        severity,
+        array,
+        subject,
+        nodes,
+        since,
+        message,
+        advice,
+        command,
+        headline,
+        automatic,
+        host,
+        details,
+        Optional.empty());
   }
 
   /** Creates a problem whose message is its headline. */

@@ -10,6 +10,7 @@ import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.Severity;
+import io.mirrorctl.node.daemon.health.ProblemGroup;
 import java.time.Instant;
 import java.time.ZoneId;
 import java.time.format.DateTimeFormatter;
@@ -51,7 +52,10 @@ public final class HealthReportFormatter {
           .data("stale", health.stale())
           .build();
     }
-    for (List<Problem> group : group(health.problems(), pools)) {
+    Map<Problem, List<String>> effects = new LinkedHashMap<>();
+    ProblemGroup.of(health.problems())
+        .forEach(one -> effects.put(one.problem(), one.effectLines()));
+    for (List<Problem> group : group(List.copyOf(effects.keySet()), pools)) {
       Problem problem = group.getFirst();
       long age = Math.max(0, Env.system().wallClock().millis() - problem.since().toEpochMilli());
       String reporters =
@@ -74,6 +78,7 @@ public final class HealthReportFormatter {
                   DurationFormatter.text(age),
                   reporters));
       problem.details().forEach(detail -> report.line(INDENT + detail));
+      effects.getOrDefault(problem, List.of()).forEach(line -> report.line(INDENT + line));
       if (group.size() > 1) {
         report.line(
             "%sThis problem affects %s. Add --json to see each volume's details."
@@ -138,6 +143,7 @@ public final class HealthReportFormatter {
             .data("details", problem.details());
     problem.automatic().ifPresent(text -> report.data("automatic", text));
     problem.host().ifPresent(host -> report.data("host", host));
+    problem.causedBy().ifPresent(node -> report.data("causedBy", node));
     return report.build();
   }
 }

@@ -145,7 +145,7 @@ final class AlertSender implements AutoCloseable {
     @Override
     public boolean deliver(IncidentTracker.Message message) throws InterruptedException {
       NodeEvent event = AlertEvents.of(env.wallClock().instant(), message);
-      boolean delivered = hook.execute(event);
+      boolean delivered = hook.execute(event, AlertEvents.variables(message));
       if (delivered) {
         onSent.accept(event);
       }

@@ -89,7 +89,7 @@ final class EventHookRunner implements AutoCloseable {
     boolean done = false;
     try {
       for (NodeEvent event = next(); event != null; event = next()) {
-        execute(event);
+        execute(event, Map.of());
       }
       done = true;
     } catch (InterruptedException e) {
@@ -133,12 +133,16 @@ final class EventHookRunner implements AutoCloseable {
     }
   }
 
-  /** Runs the command immediately, bypassing the queue, and returns whether it succeeded. */
+  /**
+   * Runs the command immediately, bypassing the queue, and returns whether it succeeded.
+   *
+   * @param variables environment variables in addition to those of the event
+   */
   @CanIgnoreReturnValue
-  boolean execute(NodeEvent event) throws InterruptedException {
+  boolean execute(NodeEvent event, Map<String, String> variables) throws InterruptedException {
     Process process;
     try {
-      process = start(event);
+      process = start(event, variables);
     } catch (IOException e) {
       console.note("%s was not run for %s: %s", settings.command(), event.event(), e.getMessage());
       return false;
@@ -187,7 +191,7 @@ final class EventHookRunner implements AutoCloseable {
     }
   }
 
-  private Process start(NodeEvent event) throws IOException {
+  private Process start(NodeEvent event, Map<String, String> variables) throws IOException {
     // Standard output is reserved for the events.
     List<String> commandLine =
         List.of(
@@ -213,6 +217,7 @@ final class EventHookRunner implements AutoCloseable {
                 "MIRRORCTL_MESSAGE", event.message(),
                 "MIRRORCTL_STATE", event.state() ? "true" : "",
                 "MIRRORCTL_SOCKET", socket.toString()));
+    builder.environment().putAll(variables);
     return builder.redirectOutput(Redirect.DISCARD).start();
   }
 

@@ -1,9 +1,11 @@
 package io.mirrorctl.cli.command.watch;
 
+import com.google.common.collect.Maps;
 import io.mirrorctl.cli.command.watch.Incident.Entry;
 import io.mirrorctl.cli.command.watch.Incident.State;
 import io.mirrorctl.node.daemon.AlertView;
 import io.mirrorctl.node.daemon.AlertView.Finding;
+import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.health.NodeHealthMonitor;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -18,7 +20,8 @@ import java.util.function.LongSupplier;
 
 /**
  * The rules that turn findings into one alert and one all-clear for each incident. An incident
- * lasts from the first finding until all findings have ended.
+ * consists of the findings that one alert reports for the first time, and of later findings that
+ * continue them. It ends with its last finding, even if a warning of another incident remains.
  *
  * <p>Every monitor adds its findings to the shared {@link Incident} as soon as it has them. When no
  * new finding has arrived for a delay, one monitor claims the record by compare-and-set, runs its
@@ -61,8 +64,13 @@ final class IncidentTracker {
    */
   record Alert(List<Finding> fresh, List<Finding> ended, List<Finding> known) implements Message {}
 
-  /** The end of the incident whose first alert began with the given text. */
-  record AllClear(String opening) implements Message {}
+  /**
+   * The end of one or more incidents.
+   *
+   * @param openings the headlines of their first alerts
+   * @param remaining the current findings, which belong to other incidents
+   */
+  record AllClear(List<String> openings, List<Finding> remaining) implements Message {}
 
   private final String self;
   private final long delay;
@@ -75,6 +83,7 @@ final class IncidentTracker {
 
   private Incident own = Incident.NONE;
   private final Stopwatches present = new Stopwatches();
+  private final Stopwatches unexplained = new Stopwatches();
   private final Stopwatches unsent = new Stopwatches();
   private final Stopwatches absent = new Stopwatches();
   private final Stopwatches absentAndSettled = new Stopwatches();
@@ -139,11 +148,10 @@ final class IncidentTracker {
     Map<String, Entry> entries = new TreeMap<>(own.entries());
     admit(current, entries);
     dismiss(view, current.keySet(), entries);
-    own = new Incident(entries, own.opening(), own.claim());
+    own = new Incident(entries, own.openings(), own.claim());
 
     boolean isAlone = now - savedMillis >= delay;
-    boolean isDue =
-        isAlertDue() || (view.isPresent() && current.isEmpty() && isAllClearDue(own.entries()));
+    boolean isDue = isAlertDue() || (view.isPresent() && isAllClearDue(current));
     boolean sends = isDue && !isClaimed() && now >= retryMillis;
     boolean isSaved = record.isPresent() && save(record.get(), sends);
     if (isSaved ? sends : isAlone && isDue && now >= retryMillis) {
@@ -170,12 +178,17 @@ final class IncidentTracker {
             entries.remove(key, entry);
           }
         });
-    String opening = stored.opening().equals(base.opening()) ? own.opening() : stored.opening();
-    if (opening.isEmpty() && !own.opening().equals(base.opening())) {
-      opening = own.opening();
-    }
+    Map<String, String> openings = new TreeMap<>(stored.openings());
+    Maps.difference(base.openings(), own.openings()).entriesOnlyOnLeft().forEach(openings::remove);
+    own.openings()
+        .forEach((name, opening) -> {
+          // Another monitor may have ended an incident to which this one has added a finding.
+          if (!base.openings().containsKey(name) || hasEntries(name, entries)) {
+            openings.putIfAbsent(name, opening);
+          }
+        });
     saved = stored;
-    own = new Incident(entries, opening, stored.claim().startsWith(self) ? "" : stored.claim());
+    own = new Incident(entries, openings, stored.claim().startsWith(self) ? "" : stored.claim());
     claimed.run(Set.of(own.claim()));
   }
 
@@ -188,9 +201,10 @@ final class IncidentTracker {
   /** Adds the new findings to the entries. */
   private void admit(Map<String, Finding> current, Map<String, Entry> entries) {
     present.run(current.keySet());
+    unexplained.run(Maps.filterValues(current, finding -> !finding.deferred()).keySet());
     current.forEach((key, finding) -> {
       Entry entry = entries.get(key);
-      if (entry == null && present.millis(key) >= SETTLE_MILLIS) {
+      if (entry == null && present.millis(key) >= SETTLE_MILLIS && !isWaiting(finding)) {
         entries.put(key, new Entry(State.TENTATIVE, finding, false));
       } else if (entry != null
           && entry.state() == State.REPORTED_AS_ENDED
@@ -206,6 +220,14 @@ final class IncidentTracker {
       }
     });
     occurrences.clear();
+  }
+
+  /** Returns whether a current finding may still be a step of an operator's work. */
+  private boolean isWaiting(Finding finding) {
+    long age = present.millis(finding.key());
+    // The problem and what explains it can end together, but be reported one after the other.
+    return age < NodeHealthMonitor.PLANNED_WORK_LIMIT.toMillis()
+        && unexplained.millis(finding.key()) < Math.min(age, REPORT_LAG_MILLIS);
   }
 
   /** Removes the entries that have ended and need no alert. */
@@ -239,9 +261,29 @@ final class IncidentTracker {
         || (!ages.isEmpty() && !mayBeExplained && ages.stream().allMatch(age -> age >= delay));
   }
 
-  private boolean isAllClearDue(Map<String, Entry> entries) {
-    return !own.opening().isEmpty()
-        && entries.values().stream().allMatch(entry -> entry.notice() && !isUnsent(entry));
+  /**
+   * Returns whether an incident has ended, and only known warnings remain. Incidents that end at
+   * about the same time share an all-clear.
+   */
+  private boolean isAllClearDue(Map<String, Finding> current) {
+    return !endedIncidents().isEmpty()
+        && unsent.all().isEmpty()
+        && own.entries().entrySet().stream()
+            .allMatch(one -> one.getValue().notice() || current.containsKey(one.getKey()))
+        && current.values().stream()
+            .allMatch(finding ->
+                finding.severity() != Severity.CRITICAL
+                    && (isReported(finding.key()) || isWaiting(finding)));
+  }
+
+  private Map<String, String> endedIncidents() {
+    return Maps.filterKeys(own.openings(), name -> !hasEntries(name, own.entries()));
+  }
+
+  private static boolean hasEntries(String incident, Map<String, Entry> entries) {
+    return entries.values().stream()
+        .anyMatch(
+            entry -> !entry.notice() && !isUnsent(entry) && entry.incident().equals(incident));
   }
 
   private boolean isClaimed() {
@@ -255,7 +297,7 @@ final class IncidentTracker {
       // If the hook fails, a later reboot must not explain away what was due.
       Map<String, Entry> entries = new TreeMap<>(own.entries());
       entries.replaceAll((_, entry) -> isUnsent(entry) ? entry.with(State.PENDING) : entry);
-      next = new Incident(entries, own.opening(), self + ++claims);
+      next = new Incident(entries, own.openings(), self + ++claims);
     }
     if (!next.equals(saved) && !port.replace(expected, next.encode())) {
       return false;
@@ -273,24 +315,57 @@ final class IncidentTracker {
         isAlert
             ? ContinuedFindings.fold(
                 alert(current, view.isPresent()), view.map(AlertView::pools).orElse(Map.of()))
-            : new AllClear(own.opening());
+            : new AllClear(List.copyOf(endedIncidents().values()), List.copyOf(current.values()));
     boolean delivered = port.deliver(message);
     Map<String, Entry> entries = new TreeMap<>(own.entries());
-    String opening = delivered && !isAlert ? "" : own.opening();
+    Map<String, String> openings = new TreeMap<>(own.openings());
+    if (delivered && !isAlert) {
+      openings.keySet().removeAll(endedIncidents().keySet());
+    }
+    Optional<String> incident = view.flatMap(_ -> supersededIncident(current));
     for (var one : entries.entrySet()) {
+      String key = one.getKey();
       Entry entry = one.getValue();
       if (isUnsent(entry)) {
-        State sent = current.containsKey(one.getKey()) ? State.REPORTED : State.REPORTED_AS_ENDED;
+        State sent = current.containsKey(key) ? State.REPORTED : State.REPORTED_AS_ENDED;
         one.setValue(entry.with(delivered ? sent : State.PENDING));
-        if (delivered && opening.isEmpty() && !entry.notice()) {
-          opening = AlertEvents.headline((Alert) message);
+        if (delivered && !entry.notice()) {
+          incident = incident.or(() -> Optional.of(unusedName(key)));
+          String name = continuedIncident(key, current).orElse(incident.get());
+          one.setValue(one.getValue().in(name));
+          openings.putIfAbsent(name, AlertEvents.opening((Alert) message));
         }
       }
     }
-    own = new Incident(entries, opening, own.claim());
+    own = new Incident(entries, openings, own.claim());
     // The next step releases the claim, so another monitor can try its hook in the meantime.
     failures = delivered ? 0 : Math.min(failures + 1, MAX_DOUBLINGS);
     retryMillis = clock.getAsLong() + (delivered ? 0 : delay << failures);
+  }
+
+  /** Returns a name for a new incident, which is derived from the key of one of its findings. */
+  private String unusedName(String key) {
+    return own.openings().containsKey(key) ? unusedName(key + "+") : key;
+  }
+
+  /**
+   * Returns an incident whose findings have all ended while new ones arrived. Its fault has
+   * probably taken another form, as when an unresponsive disk is failed, so an all-clear would
+   * mislead.
+   */
+  private Optional<String> supersededIncident(Map<String, Finding> current) {
+    Map<String, Entry> lasting = Maps.filterKeys(own.entries(), current::containsKey);
+    return own.openings().keySet().stream().filter(name -> !hasEntries(name, lasting)).findFirst();
+  }
+
+  /** Returns the incident of the reported finding that has caused or preceded a new one. */
+  private Optional<String> continuedIncident(String key, Map<String, Finding> current) {
+    String cause = Optional.ofNullable(current.get(key)).map(Finding::cause).orElse("");
+    return own.entries().entrySet().stream()
+        .filter(one -> !isUnsent(one.getValue()))
+        .filter(one -> one.getKey().equals(cause) || key.startsWith(one.getKey() + "|"))
+        .map(one -> one.getValue().incident())
+        .findFirst();
   }
 
   private Alert alert(Map<String, Finding> current, boolean hasView) {

@@ -95,7 +95,7 @@ public final class MonitorCommand extends NodeSubcommand {
       description =
           "Run the --exec command once for each incident instead of each event, on only one of"
               + " the hosts that have the same command. The events are alert-warning,"
-              + " alert-critical and all-clear, and a command that fails is retried. This option"
+              + " alert-critical and all-clear, and a command that fails is retried. The command also receives MIRRORCTL_HEADLINE, which is one line, and MIRRORCTL_REPORT, which has a paragraph for each problem. This option"
               + " implies --reconnect. A script that contains the line \""
               + ALERTS_MARKER
               + "\" gets alerts without this option, unless --event is given.")

@@ -11,6 +11,7 @@ import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.Problem;
+import io.mirrorctl.node.daemon.health.ProblemGroup;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
@@ -62,10 +63,8 @@ public final class WhyCommand extends NodeSubcommand {
     }
     if (waiters.isEmpty() && !problems.isEmpty()) {
       // A service that is down sends no requests, so their absence is no good news.
-      report.line(
-          problems.size() == 1
-              ? "1 problem:"
-              : problems.size() + " problems, the most severe first:");
+      int count = ProblemGroup.of(problems).size();
+      report.line(count == 1 ? "1 problem:" : count + " problems, the most severe first:");
     } else if (waiters.isEmpty()) {
       report.line("no requests are blocked; mirrorctl status shows the health of the arrays");
     }

@@ -29,7 +29,12 @@ class IncidentFuzzTest {
                       .isIn(
                           entry,
                           new Incident.Entry(
-                              entry.state(), entry.severity(), entry.array(), "", entry.notice())));
+                              entry.state(),
+                              entry.severity(),
+                              entry.array(),
+                              "",
+                              entry.notice(),
+                              "")));
         });
   }
 }

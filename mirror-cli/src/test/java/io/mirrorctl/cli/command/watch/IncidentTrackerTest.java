@@ -396,7 +396,8 @@ class IncidentTrackerTest {
     String text =
         """
         {"version":1,"entries":{"node-down||h2|":{"state":"PENDING","severity":"warning",\
-        "array":"","text":"down","notice":false}},"opening":"first","claim":"a/1"}\
+        "array":"","text":"down","notice":false,"incident":"x"}},"opening":"first","claim":"a/1",\
+        "openings":{"x":"first"}}\
         """;
     assertThat(Incident.decode(text).map(Incident::encode)).hasValue(text);
     for (String other : List.of("", "null", "{}", "[]", text.replace(":1,", ":2,"))) {

@@ -96,4 +96,16 @@ class MonitorAlertsTest {
     assertThat(Cli.run("monitor", "--alerts", "--exec=true", "--event=halted").code()).isEqualTo(2);
     assertThat(Cli.run("monitor", "--exec=true", "--alert-delay=0s").code()).isEqualTo(2);
   }
+
+  @Test
+  void addingACopyIsPlannedWorkButLosingOneIsNot() throws Exception {
+    try (NodeRig rig = NodeRig.start(directory)) {
+      List<Path> disks = rig.mirror();
+      assertThat(rig.run("grow", "m", "--members", "3").code()).isZero();
+      assertThat(rig.run("status").out()).contains("INFO      m has 2 of 3 copies");
+
+      assertThat(rig.run("fail", "m", disks.get(1)).code()).isZero();
+      assertThat(rig.run("status").out()).contains("WARNING   m has 1 of 3 copies");
+    }
+  }
 }

@@ -29,6 +29,7 @@ final class SimulatedMonitors {
   final Random random;
   final List<Host> hosts = List.of(new Host("h1"), new Host("h2"), new Host("h3"));
   final List<NodeEvent> mails = new ArrayList<>();
+  Map<String, String> lastVariables = Map.of();
   final Map<String, String> pools = new TreeMap<>();
   boolean settled = true;
   boolean isRecordWritable = true;
@@ -46,7 +47,10 @@ final class SimulatedMonitors {
 
   /** Starts a problem that all connected hosts see. */
   void begin(String code, String subject, Severity severity) {
-    Finding finding = finding(code, subject, severity);
+    begin(finding(code, subject, severity));
+  }
+
+  void begin(Finding finding) {
     problems.put(finding.key(), finding);
   }
 
@@ -207,6 +211,7 @@ final class SimulatedMonitors {
       run(0, 4);
       if (hookWorks) {
         mails.add(AlertEvents.of(Instant.ofEpochMilli(millis), message));
+        lastVariables = AlertEvents.variables(message);
       }
       return hookWorks;
     }

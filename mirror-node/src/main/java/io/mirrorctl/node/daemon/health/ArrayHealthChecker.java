@@ -10,6 +10,7 @@ import io.mirrorctl.core.array.internal.integrity.DamagedSectorCounts;
 import io.mirrorctl.node.answer.ReportedState;
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.Severity;
 import io.mirrorctl.node.daemon.arrays.ArrayStatusReportBuilder;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.meter.InFlightRequests;
@@ -41,11 +42,21 @@ final class ArrayHealthChecker {
    */
   private boolean seenComplete;
 
+  /** The number of members when this node last saw the array with all its copies. */
+  private int completeCopies;
+
   ArrayHealthChecker(RunningArray array, MemberDiskHealthCheck members) {
     this.array = array;
     this.name = array.name();
     this.members = members;
-    this.seenComplete = !array.status().degraded();
+    noteCopies(array.status());
+  }
+
+  private void noteCopies(ArrayStatus status) {
+    if (!status.degraded()) {
+      seenComplete = true;
+      completeCopies = status.raidDisks();
+    }
   }
 
   void onEvent(ArrayEvent event) {
@@ -86,7 +97,7 @@ final class ArrayHealthChecker {
       return;
     }
     ArrayStatus status = array.status();
-    seenComplete |= !status.degraded();
+    noteCopies(status);
     // A host that has rebooted finds its own disk announced as absent, or being re-added.
     boolean mayBePlanned =
         seenComplete
@@ -95,7 +106,10 @@ final class ArrayHealthChecker {
                     member.state() instanceof MemberState.Recovering rebuild
                         && !rebuild.byBitmap());
     RedundancyHealthCheck.findProblems(
-        array, status, finding -> out.accept(mayBePlanned ? finding : finding.planned(false)));
+        array,
+        status,
+        finding ->
+            out.accept(mayBePlanned ? allowForGrowth(finding, status) : finding.planned(false)));
     members.findProblems(status, pools, out);
     findDamage(status, out);
     boolean outOfSpace = array.mirror().isOutOfSpace();
@@ -138,6 +152,20 @@ final class ArrayHealthChecker {
                     .planned(true)
                     .advice("To resume it, run:")
                     .command("mirrorctl sync %s --resume", name)));
+  }
+
+  /** Treats the copies that {@code grow --members} has added as planned work, not as lost ones. */
+  private HealthFinding allowForGrowth(HealthFinding finding, ArrayStatus status) {
+    if (finding.key().code() != ProblemCode.ARRAY_DEGRADED
+        || !seenComplete
+        || !finding.lostDisks().isEmpty()
+        || status.raidDisks() - finding.missingCopies() < completeCopies) {
+      return finding;
+    }
+    // A rebuild may take longer than the limit for planned work.
+    return status.members().stream().anyMatch(one -> one.state() instanceof MemberState.Recovering)
+        ? finding.severity(Severity.INFO)
+        : finding.planned(true);
   }
 
   private void findDamage(ArrayStatus status, Consumer<HealthFinding> out) {

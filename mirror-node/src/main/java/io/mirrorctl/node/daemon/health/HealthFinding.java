@@ -15,6 +15,7 @@ import io.mirrorctl.node.daemon.ShortDiskNames;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.Comparator;
 import java.util.List;
 import java.util.Optional;
 import java.util.stream.Collectors;
@@ -43,6 +44,8 @@ final class HealthFinding {
   private List<String> lostDisks = List.of();
   private boolean defective;
   private Optional<String> returningDisk = Optional.empty();
+  private List<String> awaitedHosts = List.of();
+  private Optional<String> causedBy = Optional.empty();
 
   /**
    * Creates a finding with the general remedy of its code.
@@ -180,6 +183,32 @@ final class HealthFinding {
     return this;
   }
 
+  /** Records hosts, by their names in the cluster, whose absence would explain the finding. */
+  @CanIgnoreReturnValue
+  HealthFinding awaits(List<String> hosts) {
+    awaitedHosts = hosts;
+    return this;
+  }
+
+  /**
+   * Marks the finding as the effect of a dead node if it waits for that node, or for a disk of the
+   * node's host. A critical finding always stands alone.
+   */
+  void attribute(List<String> deadNodes, ShortDiskNames names) {
+    Optional<String> disk =
+        switch (key.code()) {
+          case ARRAY_DEGRADED -> returningDisk.filter(lostDisks::contains);
+          case DISK_UNRESPONSIVE, SPARE_UNAVAILABLE -> Optional.of(key.subject());
+          default -> Optional.empty();
+        };
+    String diskName = disk.map(names::shorten).orElse("");
+    causedBy =
+        deadNodes.stream()
+            .filter(node -> awaitedHosts.contains(node) || diskName.startsWith(node + ":"))
+            .min(Comparator.naturalOrder())
+            .filter(_ -> severity != Severity.CRITICAL);
+  }
+
   /** Records the unused disks that the headline names. */
   @CanIgnoreReturnValue
   HealthFinding lostDisks(List<String> disks) {
@@ -235,6 +264,7 @@ final class HealthFinding {
     details.forEach(text -> copy.detail(names.shorten(text)));
     copy.automatic = automatic.map(names::shorten);
     copy.host = host;
+    copy.causedBy = causedBy;
     copy.fallback = fallback;
     // Other programs and the configuration files that advice refers to need the URLs.
     copy.command = command.map(text -> text.startsWith("mirrorctl ") ? names.shorten(text) : text);
@@ -290,6 +320,7 @@ final class HealthFinding {
         headline,
         automatic,
         host.filter(_ -> needed.isPresent()),
-        details);
+        details,
+        causedBy);
   }
 }

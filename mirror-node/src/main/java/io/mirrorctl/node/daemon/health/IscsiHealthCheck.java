@@ -69,6 +69,7 @@ record IscsiHealthCheck(
                 .planned(
                     offlineNodes.stream()
                         .noneMatch(node -> node.lost() && node.name().equals(path.node())))
+                .awaits(List.of(path.node()))
                 .automatic("The path returns automatically with its node.")
                 .fallback("If it will not return, run:", "mirrorctl ha forget %s", path.node());
         paths.stream()
@@ -97,6 +98,7 @@ record IscsiHealthCheck(
                                 "",
                                 node,
                                 "The interlink to node %s is down".formatted(node))
+                            .awaits(List.of(node))
                             .cause(down.reason().orElse("")))));
   }
 

@@ -545,9 +545,16 @@ public final class NodeHealthMonitor implements AutoCloseable {
     var nodes =
         FailoverHealthCheck.Nodes.of(
             name, cluster().map(ClusterSnapshot::peers).orElse(List.of()), offlineNodes());
-    return failoverChecks
-        .computeIfAbsent(array, _ -> new FailoverHealthCheck())
-        .findProblems(array.name(), view, nodes, env.millis());
+    List<HealthFinding> found =
+        failoverChecks
+            .computeIfAbsent(array, _ -> new FailoverHealthCheck())
+            .findProblems(array.name(), view, nodes, env.millis());
+    List<String> hosts =
+        nodes.lost().stream().filter(node -> view.record().resolve(node).isPresent()).toList();
+    found.stream()
+        .filter(finding -> finding.key().code() == ProblemCode.FAILOVER_NO_STANDBY)
+        .forEach(finding -> finding.awaits(hosts));
+    return found;
   }
 
   /**
@@ -622,8 +629,16 @@ public final class NodeHealthMonitor implements AutoCloseable {
             .filter(node -> !node.lost())
             .map(OfflineNode::name)
             .collect(Collectors.toSet());
-    return new PoolHealthCheck(halted ? PoolOverview.NONE : pools.latest(), rebooting)
-        .apply(found).stream().map(finding -> finding.withShortNames(names)).toList();
+    List<String> dead =
+        found.stream()
+            .map(HealthFinding::key)
+            .filter(key -> ProblemGroup.NODE_LOSS.contains(key.code()))
+            .map(HealthFinding.Key::subject)
+            .toList();
+    List<HealthFinding> all =
+        new PoolHealthCheck(halted ? PoolOverview.NONE : pools.latest(), rebooting).apply(found);
+    all.forEach(finding -> finding.attribute(dead, names));
+    return all.stream().map(finding -> finding.withShortNames(names)).toList();
   }
 
   /** Returns whether the command of a finding would not work on the cluster's other hosts. */

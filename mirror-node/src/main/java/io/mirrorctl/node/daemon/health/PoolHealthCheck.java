@@ -223,6 +223,7 @@ final class PoolHealthCheck {
                 .formatted(pool.name(), volumes.isEmpty() ? "" : ", and " + effect);
     var finding =
         new HealthFinding(ProblemCode.POOL_DEGRADED, "", pool.name(), headline)
+            .awaits(pool.unreachable() ? List.of(hostOf(pool)) : List.of())
             .planned(
                 symptoms.isEmpty()
                     ? rebootingNodes.contains(hostOf(pool))

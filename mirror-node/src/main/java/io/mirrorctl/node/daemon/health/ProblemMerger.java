@@ -11,6 +11,7 @@ import java.util.Comparator;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.stream.Stream;
 
 /** Merges the reports of all nodes into one list of problems, which is the same on every node. */
 final class ProblemMerger {
@@ -33,6 +34,7 @@ final class ProblemMerger {
   /**
    * Lists each problem once. If this node can observe a problem itself, its own observation decides
    * whether the problem exists and what it says, so that the effect of a command shows immediately.
+   * The effects of a dead node follow its problem.
    *
    * @param current whether the other reports are up to date; if not, this node's texts always win
    */
@@ -66,7 +68,9 @@ final class ProblemMerger {
       merged.add(combine(lead, all, (current ? all.getFirst() : lead).severity(), worksHere));
     }
     merged.sort(DISPLAY_ORDER);
-    return merged;
+    return ProblemGroup.of(merged).stream()
+        .flatMap(group -> Stream.concat(Stream.of(group.problem()), group.effects().stream()))
+        .toList();
   }
 
   /** Returns whether a problem's command works only on the host that reports the problem. */
@@ -127,6 +131,7 @@ final class ProblemMerger {
                 lead.nodes().stream()
                     .findFirst()
                     .filter(_ -> lead.command().isPresent() && !worksHere)),
-        details);
+        details,
+        all.stream().flatMap(one -> one.causedBy().stream()).min(Comparator.naturalOrder()));
   }
 }

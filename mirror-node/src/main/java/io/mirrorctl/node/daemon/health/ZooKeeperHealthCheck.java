@@ -85,6 +85,7 @@ final class ZooKeeperHealthCheck {
             "",
             server,
             "The ZooKeeper server on %s is not serving clients".formatted(hostOf.apply(server)))
+        .awaits(List.of(hostOf.apply(server)))
         .planned(true);
   }
 }

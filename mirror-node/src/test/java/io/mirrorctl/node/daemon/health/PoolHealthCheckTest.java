@@ -16,6 +16,7 @@ import io.mirrorctl.node.daemon.PoolOverview.UnusedFile;
 import io.mirrorctl.node.daemon.PoolOverview.Volume;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
+import io.mirrorctl.node.daemon.ShortDiskNames;
 import io.mirrorctl.node.daemon.SnapshotDetail;
 import io.mirrorctl.node.daemon.SnapshotSchedule;
 import java.time.Instant;
@@ -294,6 +295,18 @@ class PoolHealthCheckTest {
               .command("mirrorctl remove v1 %s", old));
       assertThat(firstProblem().headline()).doesNotContain(old);
       assertThat(commands()).isEmpty();
+    }
+  }
+
+  @Test
+  void onlyAnUnreachablePoolIsTheEffectOfItsDeadNode() {
+    fault = Optional.of("refused");
+    for (boolean value : List.of(false, true)) {
+      unreachable = value;
+      HealthFinding pool = check().getFirst();
+      pool.attribute(List.of("h2"), ShortDiskNames.NONE);
+      assertThat(pool.toProblem("h1", Instant.EPOCH, false).causedBy().isPresent())
+          .isEqualTo(value);
     }
   }
 }
