@@ -17,7 +17,7 @@ import org.junit.jupiter.api.Test;
 import tools.jackson.databind.json.JsonMapper;
 
 /** Tests which problems count as effects of the dead host h3. */
-class DeadHostTest {
+class ProblemGroupTest {
   private static final String DISK = "nbd://10.0.0.3/sdb";
   private static final ShortDiskNames NAMES = new ShortDiskNames(Map.of("h3:sdb", DISK));
 
