@@ -98,7 +98,7 @@ final class AlertEvents {
                     .distinct()
                     .toList()));
         if (!alert.fresh().isEmpty()) {
-          paragraphs.add(section("Already ended:", headlines(leading(endedProblems(alert)))));
+          paragraphs.add(section("Already ended:", headlines(leading(alert.ended()))));
         }
         paragraphs.add(section("Reported earlier:", headlines(leading(alert.known()))));
       }
@@ -131,19 +131,6 @@ final class AlertEvents {
         // A dead node explains the other problems that have ended, even critical ones.
         ? leading(alert.ended()).stream().sorted(DEAD_NODE_FIRST).toList()
         : leading(alert.fresh());
-  }
-
-  /** Returns the ended findings, except for the silence of a node that is now known to be dead. */
-  private static List<Finding> endedProblems(Alert alert) {
-    List<String> silences =
-        alert.fresh().stream()
-            .map(Finding::key)
-            .filter(key -> key.startsWith(ProblemCode.NODE_DOWN + "|"))
-            .map(key -> ProblemCode.TAKEOVER_PENDING + key.substring(key.indexOf('|')))
-            .toList();
-    return alert.ended().stream()
-        .filter(one -> silences.stream().noneMatch(one.key()::startsWith))
-        .toList();
   }
 
   /** Returns the findings that are not the effects of another one, the most important first. */

@@ -13,7 +13,7 @@ import java.util.stream.Stream;
 
 /**
  * Keeps an alert from calling a failure ended that continues under another key, because it has
- * become less severe or is now part of its pool's problem.
+ * become less severe, has been confirmed, or is now part of its pool's problem.
  */
 final class ContinuedFindings {
   private static final List<ProblemCode> POOL_SYMPTOMS =
@@ -38,7 +38,10 @@ final class ContinuedFindings {
     for (Finding ended : alert.ended()) {
       Optional<Finding> successor =
           Stream.concat(alert.fresh().stream(), alert.known().stream())
-              .filter(current -> isWorseStage(ended, current) || isSymptom(ended, current, pools))
+              .filter(current ->
+                  isWorseStage(ended, current)
+                      || isFirstSign(ended, current)
+                      || isSymptom(ended, current, pools))
               .findFirst();
       if (successor.isEmpty()) {
         folded.ended().add(ended);
@@ -61,6 +64,17 @@ final class ContinuedFindings {
 
   private static boolean isWorseStage(Finding ended, Finding current) {
     return ended.key().startsWith(current.key() + "|");
+  }
+
+  /** Returns whether a node or a disk that did not respond has since been declared dead. */
+  private static boolean isFirstSign(Finding ended, Finding current) {
+    String key = current.key();
+    if (key.startsWith(ProblemCode.NODE_DOWN + "|")) {
+      return ended.key().startsWith(ProblemCode.TAKEOVER_PENDING + key.substring(key.indexOf('|')));
+    }
+    return key.startsWith(ProblemCode.ARRAY_DEGRADED + "|")
+        && ended.key().startsWith(ProblemCode.DISK_UNRESPONSIVE + "|")
+        && ended.array().equals(current.array());
   }
 
   private static boolean isSymptom(Finding ended, Finding current, Map<String, String> pools) {

@@ -164,4 +164,15 @@ class SeparateIncidentsTest {
             - vol\
             """);
   }
+
+  @Test
+  void anUnresponsiveDiskThatHasBeenFailedIsNotListedAsEnded() {
+    sim.begin("disk-unresponsive", "vol", WARNING);
+    sim.run(10);
+    sim.end("disk-unresponsive", "vol");
+    sim.begin("array-degraded", "vol", WARNING);
+    sim.run(LONG);
+
+    assertThat(sim.mails.getLast().message()).isEqualTo("[array-degraded] vol");
+  }
 }

@@ -61,7 +61,7 @@ public record ProblemGroup(Problem problem, List<Problem> effects) {
       similar.stream().limit(MAX_SIMILAR).forEach(effect -> describe(effect, lines));
       if (similar.size() > MAX_SIMILAR) {
         lines.add(
-            "- mirrorctl status --json lists %d more of this kind."
+            "- For %d more of this kind, run mirrorctl status --json."
                 .formatted(similar.size() - MAX_SIMILAR));
       }
     }
