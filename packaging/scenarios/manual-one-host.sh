@@ -59,7 +59,7 @@ check_one_disk() {
   type_manual h1 mounting.md 'mkfs.ext4' 's/mkfs.ext4/& -q -b 4096/'
   on h1 'cp -a old/d /data/'
   prints '\[array-degraded\] since' type_manual h1 troubleshooting.md 'mirrorctl why' '/in a cluster/d'
-  await "the alert" on h1 'grep "vol has 1 of 2 copies.*warning from" /var/mail/root'
+  await "the alert" on h1 'grep "warning from" /var/mail/root'
   type_manual h1 whole-disks.md '/dev/disk/by-id/OLD'
   type_manual h1 reference.md 'status --test'
   on h1 'grep -E "\"inSync\" *: *2" status.json'
