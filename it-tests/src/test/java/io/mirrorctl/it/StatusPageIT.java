@@ -2,6 +2,9 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.nbd.client.NbdDevice;
+import java.nio.ByteBuffer;
 import io.mirrorctl.core.FreePorts;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.HostPrerequisites;
@@ -46,6 +49,7 @@ class StatusPageIT {
         browser.click(".array summary");
         browser.await("n2, slot ");
         assertThat(browser.text()).doesNotContain("unknown");
+        assertThatThePageDrawsTheWritesOf(nodes.node(1), browser);
 
         nodes.node(1).kill();
 
@@ -67,6 +71,20 @@ class StatusPageIT {
         browser.await("No response from node n1");
       }
     }
+  }
+
+  private static void assertThatThePageDrawsTheWritesOf(NodeProcess node, Browser browser)
+      throws Exception {
+    try (NbdDevice client = ClusterNodes.connect(node)) {
+      Awaitility.await().atMost(TestTimeout.AFTER).pollInSameThread().until(() -> {
+        client.write(0, ByteBuffer.allocate(4096), WriteOption.NONE);
+        return browser.text().contains("writes per second, served by n2");
+      });
+    }
+    assertThat(browser.value("document.querySelectorAll('.load path.write').length")).isEqualTo("3");
+    assertThat(browser.value("document.querySelector('.load path.write').getBBox().height > 0")).isEqualTo("true");
+    assertThat(browser.text()).doesNotContain("NaN", "undefined", "null");
+    assertThat(browser.value("document.documentElement.scrollWidth")).isEqualTo("390");
   }
 
   @Test

@@ -1,5 +1,6 @@
 package io.mirrorctl.cli.command;
 
+import io.mirrorctl.cli.command.watch.TopCommand;
 import com.google.common.collect.ImmutableList;
 import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.cli.attach.AttachCommand;
@@ -116,7 +117,7 @@ public enum CommandGroup {
       ClusterCommands.Leave.class,
       ClusterCommands.Regroup.class,
       ClusterCommands.QuorumOwner.class),
-  WATCH("Monitor and diagnose", MonitorCommand.class, WhyCommand.class, LocksCommand.class),
+  WATCH("Monitor and diagnose", TopCommand.class, MonitorCommand.class, WhyCommand.class, LocksCommand.class),
   PROVE("Measure and test", BenchCommand.class, SoakCommand.class, SimulateCommand.class),
   SHELL("Help", HelpCommand.class, CompletionCommand.class, CompletionCommand.Words.class);
 

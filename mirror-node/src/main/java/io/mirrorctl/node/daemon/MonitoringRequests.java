@@ -107,4 +107,11 @@ interface MonitoringRequests {
    */
   @JsonTypeName("insecure-protocols")
   record InsecureProtocols() implements Query<List<String>> {}
+
+  /**
+   * Reports the current requests of each array and pool in the cluster. Nodes of earlier releases
+   * reject this request.
+   */
+  @JsonTypeName("traffic")
+  record Traffic() implements Query<ClusterTraffic> {}
 }

@@ -59,6 +59,7 @@ class ControlSocketJsonSettingsTest {
         .containsEntry("renew-lun", IscsiRequests.RenewLun.class)
         .containsEntry("forget-head", IscsiRequests.ForgetHead.class)
         .containsEntry("nbd-addresses", MonitoringRequests.NbdAddresses.class)
+        .containsEntry("traffic", MonitoringRequests.Traffic.class)
         .containsEntry("disk-io", MonitoringRequests.DiskIo.class);
   }
 

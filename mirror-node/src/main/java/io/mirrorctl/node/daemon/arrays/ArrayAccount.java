@@ -47,16 +47,18 @@ public final class ArrayAccount {
   /** Returns what this node, which has the given name, has to report to the others. */
   public Optional<ArrayObservation> observe(String node) {
     Map<UUID, String> failures = new TreeMap<>();
-    for (ArrayStatus.MemberStatus member : mirror.array().status().members()) {
+ArrayStatus status = mirror.array().status();
+    for (ArrayStatus.MemberStatus member : status.members()) {
       if (member.state() instanceof MemberState.Faulty faulty && wasSeenHere(faulty)) {
         failures.put(
             member.deviceUuid(), Ascii.truncate(faulty.cause(), MAX_PUBLISHED_CAUSE, "..."));
       }
     }
     Optional<SyncState> sync = ownSync();
-    return sync.isEmpty() && failures.isEmpty()
+    boolean dirty = status.dirtyChunks() > 0;
+return sync.isEmpty() && failures.isEmpty() && !dirty
         ? Optional.empty()
-        : Optional.of(new ArrayObservation(uuid, node, sync, failures));
+        : Optional.of(new ArrayObservation(uuid, node, sync, failures, dirty));
   }
 
   /** Replaces the observations of the other nodes. Those of other arrays are ignored. */
@@ -86,6 +88,11 @@ public final class ArrayAccount {
             .or(() -> recordedCause(member.disk()))
             .map(cause -> cause + finding)
             .orElse(faulty.cause()));
+  }
+
+  /** Returns whether another node reports dirty chunks in its bitmap slot. */
+  boolean isDirtyElsewhere() {
+    return peers.stream().anyMatch(ArrayObservation::dirty);
   }
 
   /** Returns the progress of the current rebuild, whichever node performs it. */

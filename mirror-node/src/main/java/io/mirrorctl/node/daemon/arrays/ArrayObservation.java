@@ -1,5 +1,8 @@
 package io.mirrorctl.node.daemon.arrays;
 
+import static java.util.Objects.requireNonNull;
+
+import org.jspecify.annotations.Nullable;
 import com.google.common.collect.ImmutableMap;
 import io.mirrorctl.node.daemon.SyncState;
 import java.util.Map;
@@ -16,11 +19,16 @@ import java.util.stream.Stream;
  * @param node the name of the node
  * @param sync the resync, rebuild or check that the node performs
  * @param failures the causes of the failures that the node has seen itself, by device UUID
+ * @param dirty whether the node's bitmap slot has dirty chunks; release 0.6 omits this key
  */
 public record ArrayObservation(
-    UUID uuid, String node, Optional<SyncState> sync, Map<UUID, String> failures) {
-  public ArrayObservation {
-    Stream.of(uuid, node, sync).forEach(Objects::requireNonNull);
-    failures = ImmutableMap.copyOf(failures);
+    UUID uuid, String node, Optional<SyncState> sync, Map<UUID, String> failures, Boolean dirty) {
+  public ArrayObservation(
+      UUID uuid, String node, Optional<SyncState> sync, Map<UUID, String> failures, @Nullable Boolean dirty) {
+    this.uuid = requireNonNull(uuid);
+    this.node = requireNonNull(node);
+    this.sync = requireNonNull(sync);
+    this.failures = ImmutableMap.copyOf(failures);
+    this.dirty = dirty != null && dirty;
   }
 }

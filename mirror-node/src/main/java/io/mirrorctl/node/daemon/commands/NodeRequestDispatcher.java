@@ -1,5 +1,6 @@
 package io.mirrorctl.node.daemon.commands;
 
+import io.mirrorctl.node.daemon.traffic.TrafficMonitor;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.resync.SyncSpeed;
@@ -74,6 +75,7 @@ public final class NodeRequestDispatcher {
   private final IscsiFrontEnd iscsi;
   private final LockAndWaitReportCollector waitReports;
   private final NodeHealthMonitor health;
+private final TrafficMonitor traffic;
   private final Supplier<List<Endpoint>> nbdEndpoints;
   private final ArrayManagementCommands management;
   private final SyncWaitRequestHandler syncWaits;
@@ -107,7 +109,7 @@ public final class NodeRequestDispatcher {
       ArrayScanCommand scan,
       IscsiFrontEnd iscsi,
       LockAndWaitReportCollector waitReports,
-      NodeHealthMonitor health,
+      NodeHealthMonitor health, TrafficMonitor traffic,
       PeerAddedDiskLocator peerDiskLocator,
       RememberedArrays remembered,
       RememberedSyncLimits syncLimits,
@@ -126,6 +128,7 @@ public final class NodeRequestDispatcher {
     this.iscsi = iscsi;
     this.waitReports = waitReports;
     this.health = health;
+this.traffic = traffic;
     this.nbdEndpoints = nbdEndpoints;
     this.remembered = remembered;
     this.syncLimits = syncLimits;
@@ -257,6 +260,7 @@ public final class NodeRequestDispatcher {
       case NodeRequest.DiskIo _ -> DiskIoMethodStatus.ofProcess();
       case NodeRequest.InsecureProtocols _ -> insecure;
       case NodeRequest.MountedFileSystems _ -> health.fileSystems();
+case NodeRequest.Traffic _ -> traffic.awaitCurrent();
       case NodeRequest.Versions _ -> health.versions();
       case NodeRequest.Config _ -> config.toMap();
       case NodeRequest.Members _ -> membership().members();

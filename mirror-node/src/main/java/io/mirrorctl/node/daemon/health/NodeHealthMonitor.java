@@ -296,6 +296,11 @@ public final class NodeHealthMonitor implements AutoCloseable {
     return pools.freshOrLatest();
   }
 
+  /** Returns the most recently known pools and volumes, without waiting. */
+  public PoolOverview latestPools() {
+    return pools.latest();
+  }
+
   /** Returns the pools and volumes as the node knows them now, without a time limit. */
   public PoolOverview uncachedPools() throws IOException {
     return PoolOverviewBuilder.build(poolQuery.get());

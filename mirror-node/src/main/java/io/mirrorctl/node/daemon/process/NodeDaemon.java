@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon.process;
 
 import static java.util.stream.Collectors.joining;
 
+import io.mirrorctl.node.daemon.traffic.TrafficMonitor;
 import com.google.common.io.Closer;
 import io.mirrorctl.core.array.ArrayCreation;
 import io.mirrorctl.core.array.ArrayException;
@@ -146,9 +147,10 @@ public final class NodeDaemon implements Closeable {
     this.clients =
         new ClientRegistry(config, membership, arrays, nbd.exports(), nbd::addresses, env);
     health.watchClients(clients::outdated);
+var traffic = new TrafficMonitor(config.name(), membership, arrays, health, env);
     this.status =
         new NodeStatusPublisher(
-            config, slots, arrays, remembered, iscsi, waitReports, health, events, env);
+            config, slots, arrays, remembered, iscsi, waitReports, health, traffic, events, env);
     this.syncLimits = new RememberedSyncLimits(config, membership, arrays, env);
     this.clientLoad = new ClientLoadMonitor(membership, arrays, volumes::poolsOf, env);
     this.dispatcher =
@@ -160,8 +162,7 @@ public final class NodeDaemon implements Closeable {
                 config.name(), config.scan(), core.catalog(), scanningNode, arrays, env),
             iscsi,
             waitReports,
-            health,
-            peerDiskLocator,
+health, traffic, peerDiskLocator,
             remembered,
             syncLimits,
             volumes,

@@ -1,5 +1,6 @@
 package io.mirrorctl.node.daemon.status;
 
+import io.mirrorctl.node.daemon.traffic.TrafficMonitor;
 import io.mirrorctl.core.block.DiskPathCheckCache;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.cluster.ClusterMembership;
@@ -40,6 +41,7 @@ public final class NodeStatusPublisher implements HttpEndpoint.Source, AutoClose
   private final NodeMetrics metrics;
   private final StatusPageFeed statusFeed;
   private final NodeHealthMonitor health;
+private final TrafficMonitor traffic;
   private final EventFeed events;
   private final Env env;
   private volatile Future<?> pathChecks = CompletableFuture.completedFuture(null);
@@ -52,7 +54,7 @@ public final class NodeStatusPublisher implements HttpEndpoint.Source, AutoClose
       RememberedArrays remembered,
       IscsiFrontEnd iscsi,
       LockAndWaitReportCollector waitReports,
-      NodeHealthMonitor health,
+      NodeHealthMonitor health, TrafficMonitor traffic,
       EventFeed events,
       Env env) {
     this.config = config;
@@ -62,10 +64,11 @@ public final class NodeStatusPublisher implements HttpEndpoint.Source, AutoClose
     this.events = events;
     this.env = env;
     this.health = health;
+this.traffic = traffic;
     this.metrics = new NodeMetrics(arrays, slots, iscsi, health, env.wallClock());
     this.statusFeed =
         new StatusPageFeed(
-            new StatusPageCollector(slots, arrays, iscsi, events, waitReports, health, env)
+            new StatusPageCollector(slots, arrays, iscsi, events, waitReports, health, traffic, env)
                 ::collect,
             env);
   }
@@ -105,6 +108,7 @@ public final class NodeStatusPublisher implements HttpEndpoint.Source, AutoClose
   /** Records that the node is now serving, and starts the periodic checks. */
   public void start() {
     health.start(remembered::isLoaded);
+traffic.start();
     pathChecks =
         env.repeat(
             "check the paths of members", DiskPathCheckCache.POLL_INTERVAL, this::checkPaths);
@@ -120,6 +124,7 @@ public final class NodeStatusPublisher implements HttpEndpoint.Source, AutoClose
   public void close() {
     serving = false;
     health.close();
+traffic.close();
     pathChecks.cancel(false);
   }
 

@@ -1,5 +1,6 @@
 package io.mirrorctl.node.daemon.status;
 
+import io.mirrorctl.node.daemon.traffic.TrafficMonitor;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.BuildIdentity;
@@ -66,6 +67,7 @@ final class StatusPageCollector {
   private final RequestRateTracker requestRates;
   private final AsyncProbeResultCache<Cluster> cluster;
   private final NodeHealthMonitor health;
+private final TrafficMonitor traffic;
   private final IscsiFrontEnd iscsi;
   private final AsyncProbeResultCache<List<BlockedOperation>> waits;
   private final Map<RunningArray, AsyncProbeResultCache<List<DirtyChunkMap>>> dirtyMaps =
@@ -80,7 +82,7 @@ final class StatusPageCollector {
       IscsiFrontEnd iscsi,
       EventFeed events,
       LockAndWaitReportCollector waitReports,
-      NodeHealthMonitor health,
+      NodeHealthMonitor health, TrafficMonitor traffic,
       Env env) {
     this.slots = slots;
     this.arrays = arrays;
@@ -95,6 +97,7 @@ final class StatusPageCollector {
             this::queryCluster,
             env);
     this.health = health;
+this.traffic = traffic;
     this.iscsi = iscsi;
     this.waits =
         new AsyncProbeResultCache<>(
@@ -135,7 +138,7 @@ final class StatusPageCollector {
         problems,
         arrayViews,
         absent,
-        health.pools(),
+        health.pools(), traffic.withHistory(),
         health.fileSystems().stream()
             .map(usage -> new StatusPageModel.Mount(health.nodeOf(usage), usage))
             .toList(),

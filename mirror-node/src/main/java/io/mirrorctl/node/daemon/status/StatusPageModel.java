@@ -1,5 +1,6 @@
 package io.mirrorctl.node.daemon.status;
 
+import io.mirrorctl.node.daemon.ClusterTraffic;
 import com.fasterxml.jackson.annotation.JsonInclude;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.node.daemon.ArrayDetail;
@@ -23,6 +24,7 @@ import java.util.Optional;
  * @param paths the paths to multi-head iSCSI targets
  * @param absent the arrays that should be running here but are not
  * @param storage the pools and volumes
+ * @param traffic the requests of all nodes
  * @param olderServices the services that run an older version than others in the cluster
  * @param events the recent events, newest first
  */
@@ -33,7 +35,7 @@ record StatusPageModel(
     Health health,
     List<ArrayView> arrays,
     List<AbsentArray> absent,
-    PoolOverview storage,
+    PoolOverview storage, ClusterTraffic traffic,
     List<Mount> mounts,
     List<Peer> nodes,
     List<OlderService> olderServices,

@@ -1,5 +1,6 @@
 package io.mirrorctl.node.daemon.sync;
 
+import io.mirrorctl.node.daemon.inventory.ReportExchange;
 import com.google.common.collect.Maps;
 import io.mirrorctl.cluster.ClusterNode;
 import io.mirrorctl.core.env.Env;
@@ -41,7 +42,7 @@ public final class ClientLoadMonitor implements AutoCloseable {
 
   private Map<RunningArray, Long> busyNanos = Map.of();
   private long measuredAt;
-  private @Nullable LoadExchange exchange;
+  private @Nullable ReportExchange<LoadReport> exchange;
 
   public ClientLoadMonitor(
       Optional<ClusterMembership> membership,
@@ -63,13 +64,13 @@ public final class ClientLoadMonitor implements AutoCloseable {
       return;
     }
     try {
-      List<LoadReport> peers = membership.isPresent() ? exchange().peers() : List.of();
+      List<LoadReport> peers = membership.isPresent() ? exchange().peers().values().asList() : List.of();
       Map<RunningArray, ArrayLoad> own = measure();
       var node = new NodeLoad(List.copyOf(own.values()), peers);
       own.forEach(
           (array, load) -> array.sync().otherClientLoad(load.syncing() ? node.beside(load) : 0));
       if (membership.isPresent()) {
-        exchange().publish(node.report());
+        exchange().publish(Optional.of(node.report()).filter(report -> !report.equals(LoadReport.EMPTY)));
       }
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "cannot exchange the load of clients: {0}", e.getMessage());
@@ -78,10 +79,10 @@ public final class ClientLoadMonitor implements AutoCloseable {
     }
   }
 
-  private LoadExchange exchange() throws IOException {
+  private ReportExchange<LoadReport> exchange() throws IOException {
     ClusterNode node = membership.orElseThrow().node();
     if (exchange == null || !exchange.belongsTo(node)) {
-      exchange = new LoadExchange(node);
+      exchange = new ReportExchange<>(node, "/load", LoadReport.class);
     }
     return exchange;
   }

@@ -83,6 +83,17 @@ class HealthFormatsTest {
   }
 
   @Test
+  void anObservationOfAnEarlierReleaseIsNotDirty() {
+    String text =
+        """
+        {"shared":[],"problems":[],"arrays":[
+          {"uuid":"00000000-0000-0000-0000-000000000001","node":"n2","sync":null,"failures":{}}]}
+        """;
+    var report = ClusterHealthExchange.NodeReport.decode(Bytes.utf8(text)).orElseThrow();
+    assertThat(report.arrays()).singleElement().matches(array -> !array.dirty());
+  }
+
+  @Test
   void theServicesInAReportMayBeAbsentOrOfALaterRelease() {
     assertThat(report("n2", "vol", "array-waiting").services()).isEmpty();
     String text =
