@@ -1,5 +1,8 @@
 package io.mirrorctl.cli.command.watch;
 
+import java.io.PrintWriter;
+import java.io.StringWriter;
+import io.mirrorctl.node.answer.CommandFailure;
 import com.google.common.base.Splitter;
 import com.google.common.primitives.Ints;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
@@ -36,7 +39,12 @@ import picocli.CommandLine.Option;
 public final class TopCommand extends NodeSubcommand {
   private static final Duration NODE_TIMEOUT = Duration.ofSeconds(10);
   private static final int DEFAULT_SCREEN_LINES = 24;
-  private static final String CLEAR_SCREEN = "\033[H\033[2J";
+
+  /** Erases from the top, because some terminals would copy a cleared screen to their history. */
+  private static final String CLEAR_SCREEN = "\033[H\033[J";
+
+private static final String WRAPPING_OFF = "\033[?7l";
+private static final String WRAPPING_ON = "\033[?7h";
 
   @Option(
       names = "--count",
@@ -76,22 +84,25 @@ public final class TopCommand extends NodeSubcommand {
 
   /** Redraws the screen forever. Only a failure of the first query ends the command. */
   private ExitCode showLive(Console console, Env env) throws IOException, InterruptedException {
-    CommandOutputReport report = report(env, screenLines());
+    String screen = screen(console, env);
     while (true) {
-      console.out().print(CLEAR_SCREEN);
-      console.print(report);
-      console.checkOutputWritten();
+      console.out().print(CLEAR_SCREEN + screen);
+      console.checkOutputWritten(); // This also flushes the output.
       env.sleep(ClusterTraffic.INTERVAL);
       try {
-        report = report(env, screenLines());
+        screen = screen(console, env);
       } catch (IOException e) {
-        report =
-            CommandOutputReport.builder()
-                .line(String.valueOf(e.getMessage()), OutputSeverity.WARNING)
-                .line("The command keeps trying.")
-                .build();
+        screen = CommandFailure.of(e).text() + "\nThe command keeps trying.\n";
       }
     }
+  }
+
+  /** Returns the screen as one text, so that Ctrl-C cannot leave the wrapping of lines off. */
+  private String screen(Console console, Env env) throws IOException, InterruptedException {
+    var text = new StringWriter();
+    new Console(new PrintWriter(text), console.err(), console.format(), console.terminal(), console.colours())
+        .print(report(env, screenLines()));
+    return WRAPPING_OFF + text + WRAPPING_ON;
   }
 
   private static int screenLines() {

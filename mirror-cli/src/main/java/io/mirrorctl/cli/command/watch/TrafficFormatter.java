@@ -114,7 +114,7 @@ final class TrafficFormatter {
     if (rates.requests() > 0) {
       return String.format(Locale.ROOT, rates.requests() < 10 ? "%.1f" : "%.0f", rates.requests());
     }
-    return rates.hasRequests() ? "0 (%d waiting)".formatted(Math.round(rates.inFlight())) : "0";
+    return rates.hasRequests() ? "waiting" : "0";
   }
 
   private static String bytes(double perSecond) {

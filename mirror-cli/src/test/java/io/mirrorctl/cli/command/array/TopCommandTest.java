@@ -71,6 +71,8 @@ class TopCommandTest {
     try (var hosts = VolumeHosts.cluster(directory)) {
       Host one = hosts.start("h1", "p");
       Host two = hosts.start("h2", "p");
+      two.run(0, "create", "db", "--size=2M", "h1:p", "h2:p");
+      one.node().awaitVolume("db");
 
       eventually(() -> {
         assertThat(top(one).get("complete").asBoolean()).isTrue();

@@ -56,7 +56,7 @@ class TrafficFormatterTest {
 
     assertThat(text(traffic, 24))
         .contains("Node h3 does not respond.")
-        .containsPattern("hung +0 \\(3 waiting\\) .*\nunknown( +\\?){7}\n");
+        .containsPattern("hung +waiting .*\nunknown( +\\?){7}\n");
   }
 
   @Test

@@ -107,15 +107,14 @@ public final class TrafficMonitor implements AutoCloseable {
     }
     try {
       if (env.millis() - sampler.previousMillis() >= ClusterTraffic.INTERVAL.toMillis()) {
-        Map<MeteredDevice, Optional<UUID>> devices = devices();
-        own.add(sampler.sample(env.millis(), devices));
+own.add(sampler.sample(env.millis(), sources()));
       }
     } finally {
       samplerLock.unlock();
     }
   }
 
-  private Map<MeteredDevice, Optional<UUID>> devices() {
+  private List<TrafficSampler.Source> sources() {
     PoolOverview storage = health.latestPools();
     Map<String, UUID> pools = new HashMap<>();
     storage.pools().forEach(pool -> pools.put(pool.name(), pool.uuid()));
@@ -123,15 +122,17 @@ public final class TrafficMonitor implements AutoCloseable {
     storage.volumes().stream()
         .flatMap(volume -> volume.members().stream())
         .forEach(member -> poolOfDisk.put(member.disk(), member.pool()));
-    Map<MeteredDevice, Optional<UUID>> devices = new HashMap<>();
+    List<TrafficSampler.Source> sources = new ArrayList<>();
     for (RunningArray array : arrays.all()) {
-      devices.put(array.clientDevice(), Optional.of(array.uuid()));
+      Map<MeteredDevice, Optional<UUID>> members = new HashMap<>();
       for (ArrayStatus.MemberStatus member : array.status().members()) {
         Optional<UUID> pool = Optional.ofNullable(poolOfDisk.get(member.disk())).map(pools::get);
-        arrays.disk(member.disk()).ifPresent(disk -> devices.put(disk, pool));
+        arrays.disk(member.disk()).ifPresent(disk -> members.put(disk, pool));
       }
+      boolean syncing = array.sync().progress().filter(sync -> !sync.paused()).isPresent();
+      sources.add(new TrafficSampler.Source(array.uuid(), array.clientDevice(), syncing, members));
     }
-    return devices;
+    return sources;
   }
 
   private Map<UUID, String> arrayNames() {

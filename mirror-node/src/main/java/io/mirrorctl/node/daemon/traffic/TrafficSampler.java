@@ -2,6 +2,8 @@ package io.mirrorctl.node.daemon.traffic;
 
 import static java.util.Objects.requireNonNull;
 
+import java.util.List;
+import com.google.common.collect.Maps;
 import io.mirrorctl.node.daemon.IoRates;
 import io.mirrorctl.node.daemon.meter.InFlightRequests;
 import io.mirrorctl.node.daemon.meter.LatencyHistogram;
@@ -19,6 +21,14 @@ import java.util.UUID;
 final class TrafficSampler {
   private Map<MeteredDevice, Totals> previous = Map.of();
   private long previousMillis;
+
+  /**
+   * The devices of one array.
+   *
+   * @param syncing whether this node is copying or checking the array
+   * @param members each member, with its pool if it is in one
+   */
+  record Source(UUID uuid, MeteredDevice clients, boolean syncing, Map<MeteredDevice, Optional<UUID>> members) {}
 
   private record Totals(MeteredDevice.Counts counts, long read, long write, long flush) {
     static final Totals ZERO = new Totals(new MeteredDevice.Counts(0, 0, 0, 0, 0, 0), 0, 0, 0);
@@ -57,25 +67,32 @@ final class TrafficSampler {
 
   /**
    * Returns the rates since the last sample. All requests of a device that the last sample lacked
-   * count as new.
-   *
-   * @param devices each device, with the array or pool to which its requests are added, if any
+   * count as new. The members of an idle array are omitted, because the renewals of its ownership
+   * records would otherwise keep every pool busy forever.
    */
-  TrafficSample sample(long nowMillis, Map<MeteredDevice, Optional<UUID>> devices) {
+  TrafficSample sample(long nowMillis, List<Source> arrays) {
     float seconds = Math.max(1, nowMillis - previousMillis) / 1000f;
     Map<MeteredDevice, Totals> totals = new HashMap<>();
     Map<UUID, IoRates> busy = new HashMap<>();
-    devices.forEach((device, owner) -> {
-      Totals current = Totals.of(device);
-      totals.put(device, current);
-      long inFlight = device.inFlight().oldest().map(InFlightRequests.Summary::requests).orElse(0L);
-      IoRates rates = current.since(previous.getOrDefault(device, Totals.ZERO), seconds, inFlight);
-      if (owner.isPresent() && rates.hasRequests()) {
-        busy.merge(owner.get(), rates, IoRates::plus);
-      }
-    });
+    for (Source array : arrays) {
+      IoRates clients = measure(array.clients(), seconds, totals);
+      busy.merge(array.uuid(), clients, IoRates::plus);
+      array.members().forEach((member, pool) -> {
+        IoRates rates = measure(member, seconds, totals);
+        if (pool.isPresent() && (clients.hasRequests() || array.syncing())) {
+          busy.merge(pool.get(), rates, IoRates::plus);
+        }
+      });
+    }
     previous = totals;
     previousMillis = nowMillis;
-    return new TrafficSample(nowMillis, busy);
+    return new TrafficSample(nowMillis, Maps.filterValues(busy, IoRates::hasRequests));
+  }
+
+  private IoRates measure(MeteredDevice device, float seconds, Map<MeteredDevice, Totals> totals) {
+    Totals current = Totals.of(device);
+    totals.put(device, current);
+    long inFlight = device.inFlight().oldest().map(InFlightRequests.Summary::requests).orElse(0L);
+    return current.since(previous.getOrDefault(device, Totals.ZERO), seconds, inFlight);
   }
 }

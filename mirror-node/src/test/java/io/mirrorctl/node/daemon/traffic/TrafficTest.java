@@ -53,24 +53,29 @@ class TrafficTest {
         };
     var disk = new SimDisk("disk", 1 << 20);
     disk.setHook(_ -> nanos.addAndGet(250_000_000));
-    var one = new MeteredDevice(disk, ticker);
-    var two = new MeteredDevice(disk, ticker);
+    var clients = new MeteredDevice(disk, ticker);
+    var member = new MeteredDevice(disk, ticker);
+    var pool = new UUID(0, 2);
+    Map<MeteredDevice, Optional<UUID>> members = Map.of(member, Optional.of(pool));
+    var volume = List.of(new TrafficSampler.Source(VOLUME, clients, false, members));
     var sampler = new TrafficSampler(0);
-    one.write(0, ByteBuffer.allocate(65536), WriteOption.NONE);
-    assertThat(sampler.sample(2000, Map.of(one, Optional.empty())).rates()).isEmpty();
+    member.write(0, ByteBuffer.allocate(65536), WriteOption.NONE);
+    assertThat(sampler.sample(2000, volume).rates()).as("an idle volume").isEmpty();
 
-    one.write(0, ByteBuffer.allocate(4096), WriteOption.NONE);
-    two.write(0, ByteBuffer.allocate(4096), WriteOption.NONE);
-    two.read(0, ByteBuffer.allocate(512));
-    Map<MeteredDevice, Optional<UUID>> both =
-        Map.of(one, Optional.of(VOLUME), two, Optional.of(VOLUME));
-    assertThat(sampler.sample(4000, both).rates())
-        .isEqualTo(Map.of(VOLUME, new IoRates(0.5f, 1, 0, 256, 4096, 0.125f, 0.25f, 0, 0)));
-    assertThat(sampler.sample(6000, both).rates()).isEmpty();
+    clients.write(0, ByteBuffer.allocate(4096), WriteOption.NONE);
+    clients.write(0, ByteBuffer.allocate(4096), WriteOption.NONE);
+    member.read(0, ByteBuffer.allocate(512));
+    var oneRead = new IoRates(0.5f, 0, 0, 256, 0, 0.125f, 0, 0, 0);
+    assertThat(sampler.sample(4000, volume).rates())
+        .isEqualTo(Map.of(VOLUME, new IoRates(0, 1, 0, 0, 4096, 0, 0.25f, 0, 0), pool, oneRead));
+
+    member.read(0, ByteBuffer.allocate(512));
+    var rebuilding = List.of(new TrafficSampler.Source(VOLUME, clients, true, members));
+    assertThat(sampler.sample(6000, rebuilding).rates()).isEqualTo(Map.of(pool, oneRead));
 
     List<TrafficSample> during = new ArrayList<>();
-    disk.setHook(_ -> during.add(sampler.sample(8000, both)));
-    one.read(0, ByteBuffer.allocate(512));
+    disk.setHook(_ -> during.add(sampler.sample(8000, volume)));
+    clients.read(0, ByteBuffer.allocate(512));
     assertThat(during.getFirst().rates())
         .as("a request that hangs")
         .isEqualTo(Map.of(VOLUME, new IoRates(0, 0, 0, 0, 0, 0, 0, 0, 1)));
