@@ -93,6 +93,7 @@ public final class TrafficMonitor implements AutoCloseable {
 
   /** Starts to measure, and to respond to the other nodes. */
   public void start() {
+    env.ioWhenPossible(this::exchangeReports); // Without a report, the node looks like one of 0.6.
     periodic = env.repeat("measure the traffic", POLL_INTERVAL, this::poll);
   }
 
