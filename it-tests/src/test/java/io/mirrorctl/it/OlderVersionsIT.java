@@ -70,10 +70,12 @@ class OlderVersionsIT {
             .containsExactly("127.0.0.2 false zookeeper " + RELEASED, "h1 false node " + RELEASED);
         assertThat(status.get("build").asString()).isEqualTo(LATER);
 
-        await().atMost(TestTimeout.AFTER).untilAsserted(() ->
-            assertThat(client(h2).call(new NodeRequest.Traffic()).missing())
-                .extracting(node -> node.node() + " " + node.reason())
-                .containsExactly("h1 unsupported"));
+        await()
+            .atMost(TestTimeout.AFTER)
+            .untilAsserted(() ->
+                assertThat(client(h2).call(new NodeRequest.Traffic()).missing())
+                    .extracting(node -> node.node() + " " + node.reason())
+                    .containsExactly("h1 unsupported"));
         Tool.Output oldAnswer = run("h1", h1, "ok-to-stop");
         install("h1", Jvm.classPath(), EARLIER);
         assertThat(older(healthyStatus("h1", h1)))

@@ -2,20 +2,20 @@ package io.mirrorctl.it;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.nbd.client.NbdDevice;
-import java.nio.ByteBuffer;
 import io.mirrorctl.core.FreePorts;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.HostPrerequisites;
+import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.MountedImage;
+import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.daemon.PoolConfig;
 import io.mirrorctl.node.daemon.SnapshotChange;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.inventory.ClientCertificates;
 import java.io.IOException;
+import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -76,13 +76,19 @@ class StatusPageIT {
   private static void assertThatThePageDrawsTheWritesOf(NodeProcess node, Browser browser)
       throws Exception {
     try (NbdDevice client = ClusterNodes.connect(node)) {
-      Awaitility.await().atMost(TestTimeout.AFTER).pollInSameThread().until(() -> {
-        client.write(0, ByteBuffer.allocate(4096), WriteOption.NONE);
-        return browser.text().contains("writes per second, served by n2");
-      });
+      Awaitility.await()
+          .atMost(TestTimeout.AFTER)
+          .pollInSameThread()
+          .untilAsserted(() -> {
+            client.write(0, ByteBuffer.allocate(4096), WriteOption.NONE);
+            assertThat(browser.text()).contains("writes per second, served by n2");
+            assertThat(
+                    browser.value(
+                        "[...document.querySelectorAll('.load path.write')].filter(path => path.getBBox().height > 0).length > 1"))
+                .as("the graphs of IOPS and throughput rise")
+                .isEqualTo("true");
+          });
     }
-    assertThat(browser.value("document.querySelectorAll('.load path.write').length")).isEqualTo("3");
-    assertThat(browser.value("document.querySelector('.load path.write').getBBox().height > 0")).isEqualTo("true");
     assertThat(browser.text()).doesNotContain("NaN", "undefined", "null");
     assertThat(browser.value("document.documentElement.scrollWidth")).isEqualTo("390");
   }

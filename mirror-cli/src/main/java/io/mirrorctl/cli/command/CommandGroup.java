@@ -1,6 +1,5 @@
 package io.mirrorctl.cli.command;
 
-import io.mirrorctl.cli.command.watch.TopCommand;
 import com.google.common.collect.ImmutableList;
 import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.cli.attach.AttachCommand;
@@ -42,6 +41,7 @@ import io.mirrorctl.cli.command.server.ServeDiskCommand;
 import io.mirrorctl.cli.command.server.ZooKeeperCommand;
 import io.mirrorctl.cli.command.watch.LocksCommand;
 import io.mirrorctl.cli.command.watch.MonitorCommand;
+import io.mirrorctl.cli.command.watch.TopCommand;
 import io.mirrorctl.cli.command.watch.WhyCommand;
 import io.mirrorctl.cli.demo.DemoCommand;
 import io.mirrorctl.cli.setup.ReclaimCommand;
@@ -117,7 +117,12 @@ public enum CommandGroup {
       ClusterCommands.Leave.class,
       ClusterCommands.Regroup.class,
       ClusterCommands.QuorumOwner.class),
-  WATCH("Monitor and diagnose", TopCommand.class, MonitorCommand.class, WhyCommand.class, LocksCommand.class),
+  WATCH(
+      "Monitor and diagnose",
+      TopCommand.class,
+      MonitorCommand.class,
+      WhyCommand.class,
+      LocksCommand.class),
   PROVE("Measure and test", BenchCommand.class, SoakCommand.class, SimulateCommand.class),
   SHELL("Help", HelpCommand.class, CompletionCommand.class, CompletionCommand.Words.class);
 

@@ -110,7 +110,7 @@ public sealed interface NodeRequest<A>
           MonitoringRequests.Risks,
           MonitoringRequests.DiskIo,
           MonitoringRequests.InsecureProtocols,
- MonitoringRequests.Traffic,
+          MonitoringRequests.Traffic,
           MonitoringRequests.MountedFileSystems,
           MonitoringRequests.Versions {}
 

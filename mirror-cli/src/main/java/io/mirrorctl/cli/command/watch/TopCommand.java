@@ -1,23 +1,21 @@
 package io.mirrorctl.cli.command.watch;
 
-import java.io.PrintWriter;
-import java.io.StringWriter;
-import io.mirrorctl.node.answer.CommandFailure;
 import com.google.common.base.Splitter;
 import com.google.common.primitives.Ints;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.output.CommandOutputReport;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.OutputSeverity;
-import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.host.ExternalProgramRunner;
 import io.mirrorctl.node.daemon.ClusterTraffic;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.control.NodeClient;
+import io.mirrorctl.node.host.ExternalProgramRunner;
 import java.io.IOException;
+import java.io.PrintWriter;
+import java.io.StringWriter;
 import java.time.Duration;
 import java.util.Optional;
 import java.util.concurrent.ExecutionException;
@@ -43,8 +41,8 @@ public final class TopCommand extends NodeSubcommand {
   /** Erases from the top, because some terminals would copy a cleared screen to their history. */
   private static final String CLEAR_SCREEN = "\033[H\033[J";
 
-private static final String WRAPPING_OFF = "\033[?7l";
-private static final String WRAPPING_ON = "\033[?7h";
+  private static final String WRAPPING_OFF = "\033[?7l";
+  private static final String WRAPPING_ON = "\033[?7h";
 
   @Option(
       names = "--count",
@@ -68,8 +66,8 @@ private static final String WRAPPING_ON = "\033[?7h";
       if (printed > 0) {
         env.sleep(ClusterTraffic.INTERVAL);
         if (console.isHumanReadable()) {
- console.out().println();
-}
+          console.out().println();
+        }
       }
       console.print(report(env, Integer.MAX_VALUE));
       console.checkOutputWritten();
@@ -100,7 +98,12 @@ private static final String WRAPPING_ON = "\033[?7h";
   /** Returns the screen as one text, so that Ctrl-C cannot leave the wrapping of lines off. */
   private String screen(Console console, Env env) throws IOException, InterruptedException {
     var text = new StringWriter();
-    new Console(new PrintWriter(text), console.err(), console.format(), console.terminal(), console.colours())
+    new Console(
+            new PrintWriter(text),
+            console.err(),
+            console.format(),
+            console.terminal(),
+            console.colours())
         .print(report(env, screenLines()));
     return WRAPPING_OFF + text + WRAPPING_ON;
   }

@@ -42,7 +42,8 @@ final class TrafficFormatter {
                     .formatted(time, ClusterTraffic.INTERVAL.toSeconds()));
     traffic.missing().forEach(node -> report.line(node.message(), OutputSeverity.WARNING));
     int rows = Math.max(2, maxLines - FIXED_LINES - traffic.missing().size());
-    int pools = Math.min(traffic.pools().size(), Math.max(rows / 2, rows - traffic.arrays().size()));
+    int pools =
+        Math.min(traffic.pools().size(), Math.max(rows / 2, rows - traffic.arrays().size()));
     int arrays = Math.min(traffic.arrays().size(), rows - pools);
     report.line("").table("arrays", rows("Array", traffic.arrays(), arrays, traffic.complete()));
     if (arrays == 0) {

@@ -62,7 +62,9 @@ class TrafficFormatterTest {
   @Test
   void aSmallScreenShowsTheBusiestRows() {
     List<Device> many =
-        IntStream.range(0, 50).mapToObj(i -> device("v" + i, i == 49 ? BUSY : IoRates.IDLE)).toList();
+        IntStream.range(0, 50)
+            .mapToObj(i -> device("v" + i, i == 49 ? BUSY : IoRates.IDLE))
+            .toList();
     var traffic = new ClusterTraffic(many, List.of(device("h1:p", BUSY)), List.of(), true);
 
     assertThat(text(traffic, 24)).hasLineCount(23).contains("v49 ", "h1:p ", "and 34 more");

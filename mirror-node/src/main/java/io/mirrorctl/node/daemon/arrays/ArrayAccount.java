@@ -47,7 +47,7 @@ public final class ArrayAccount {
   /** Returns what this node, which has the given name, has to report to the others. */
   public Optional<ArrayObservation> observe(String node) {
     Map<UUID, String> failures = new TreeMap<>();
-ArrayStatus status = mirror.array().status();
+    ArrayStatus status = mirror.array().status();
     for (ArrayStatus.MemberStatus member : status.members()) {
       if (member.state() instanceof MemberState.Faulty faulty && wasSeenHere(faulty)) {
         failures.put(
@@ -56,7 +56,7 @@ ArrayStatus status = mirror.array().status();
     }
     Optional<SyncState> sync = ownSync();
     boolean dirty = status.dirtyChunks() > 0;
-return sync.isEmpty() && failures.isEmpty() && !dirty
+    return sync.isEmpty() && failures.isEmpty() && !dirty
         ? Optional.empty()
         : Optional.of(new ArrayObservation(uuid, node, sync, failures, dirty));
   }

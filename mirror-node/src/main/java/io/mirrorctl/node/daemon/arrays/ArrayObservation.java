@@ -2,14 +2,12 @@ package io.mirrorctl.node.daemon.arrays;
 
 import static java.util.Objects.requireNonNull;
 
-import org.jspecify.annotations.Nullable;
 import com.google.common.collect.ImmutableMap;
 import io.mirrorctl.node.daemon.SyncState;
 import java.util.Map;
-import java.util.Objects;
 import java.util.Optional;
 import java.util.UUID;
-import java.util.stream.Stream;
+import org.jspecify.annotations.Nullable;
 
 /**
  * What only one node knows about a shared array, and publishes in its health report. The names of
@@ -24,7 +22,11 @@ import java.util.stream.Stream;
 public record ArrayObservation(
     UUID uuid, String node, Optional<SyncState> sync, Map<UUID, String> failures, Boolean dirty) {
   public ArrayObservation(
-      UUID uuid, String node, Optional<SyncState> sync, Map<UUID, String> failures, @Nullable Boolean dirty) {
+      UUID uuid,
+      String node,
+      Optional<SyncState> sync,
+      Map<UUID, String> failures,
+      @Nullable Boolean dirty) {
     this.uuid = requireNonNull(uuid);
     this.node = requireNonNull(node);
     this.sync = requireNonNull(sync);

@@ -152,7 +152,9 @@ public final class ArrayStatusReportBuilder {
     if (array.mirror().incomplete().isDemoted()) {
       return OfArray.DEMOTED.word();
     }
-    return status.dirtyChunks() > 0 || array.account().isDirtyElsewhere() ? OfArray.ACTIVE.word() : OfArray.CLEAN.word();
+    return status.dirtyChunks() > 0 || array.account().isDirtyElsewhere()
+        ? OfArray.ACTIVE.word()
+        : OfArray.CLEAN.word();
   }
 
   /** Returns a one-line summary of an array. */

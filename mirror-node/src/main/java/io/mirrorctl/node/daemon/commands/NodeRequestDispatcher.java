@@ -1,6 +1,5 @@
 package io.mirrorctl.node.daemon.commands;
 
-import io.mirrorctl.node.daemon.traffic.TrafficMonitor;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.resync.SyncSpeed;
@@ -45,6 +44,7 @@ import io.mirrorctl.node.daemon.inventory.RememberedArrays;
 import io.mirrorctl.node.daemon.inventory.RememberedSyncLimits;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.daemon.nbd.SnapshotExports;
+import io.mirrorctl.node.daemon.traffic.TrafficMonitor;
 import io.mirrorctl.node.daemon.volumes.CopyCommands;
 import io.mirrorctl.node.daemon.volumes.NodeVolumes;
 import io.mirrorctl.node.daemon.volumes.ReplicaCommands;
@@ -75,7 +75,7 @@ public final class NodeRequestDispatcher {
   private final IscsiFrontEnd iscsi;
   private final LockAndWaitReportCollector waitReports;
   private final NodeHealthMonitor health;
-private final TrafficMonitor traffic;
+  private final TrafficMonitor traffic;
   private final Supplier<List<Endpoint>> nbdEndpoints;
   private final ArrayManagementCommands management;
   private final SyncWaitRequestHandler syncWaits;
@@ -109,7 +109,8 @@ private final TrafficMonitor traffic;
       ArrayScanCommand scan,
       IscsiFrontEnd iscsi,
       LockAndWaitReportCollector waitReports,
-      NodeHealthMonitor health, TrafficMonitor traffic,
+      NodeHealthMonitor health,
+      TrafficMonitor traffic,
       PeerAddedDiskLocator peerDiskLocator,
       RememberedArrays remembered,
       RememberedSyncLimits syncLimits,
@@ -128,7 +129,7 @@ private final TrafficMonitor traffic;
     this.iscsi = iscsi;
     this.waitReports = waitReports;
     this.health = health;
-this.traffic = traffic;
+    this.traffic = traffic;
     this.nbdEndpoints = nbdEndpoints;
     this.remembered = remembered;
     this.syncLimits = syncLimits;
@@ -260,7 +261,7 @@ this.traffic = traffic;
       case NodeRequest.DiskIo _ -> DiskIoMethodStatus.ofProcess();
       case NodeRequest.InsecureProtocols _ -> insecure;
       case NodeRequest.MountedFileSystems _ -> health.fileSystems();
-case NodeRequest.Traffic _ -> traffic.awaitCurrent();
+      case NodeRequest.Traffic _ -> traffic.awaitCurrent();
       case NodeRequest.Versions _ -> health.versions();
       case NodeRequest.Config _ -> config.toMap();
       case NodeRequest.Members _ -> membership().members();

@@ -2,7 +2,6 @@ package io.mirrorctl.node.daemon.process;
 
 import static java.util.stream.Collectors.joining;
 
-import io.mirrorctl.node.daemon.traffic.TrafficMonitor;
 import com.google.common.io.Closer;
 import io.mirrorctl.core.array.ArrayCreation;
 import io.mirrorctl.core.array.ArrayException;
@@ -51,6 +50,7 @@ import io.mirrorctl.node.daemon.nbd.SnapshotExports;
 import io.mirrorctl.node.daemon.status.HttpEndpoint;
 import io.mirrorctl.node.daemon.status.NodeStatusPublisher;
 import io.mirrorctl.node.daemon.sync.ClientLoadMonitor;
+import io.mirrorctl.node.daemon.traffic.TrafficMonitor;
 import io.mirrorctl.node.daemon.volumes.NodeVolumes;
 import io.mirrorctl.node.daemon.why.LockAndWaitReportCollector;
 import java.io.Closeable;
@@ -147,7 +147,7 @@ public final class NodeDaemon implements Closeable {
     this.clients =
         new ClientRegistry(config, membership, arrays, nbd.exports(), nbd::addresses, env);
     health.watchClients(clients::outdated);
-var traffic = new TrafficMonitor(config.name(), membership, arrays, health, env);
+    var traffic = new TrafficMonitor(config.name(), membership, arrays, health, env);
     this.status =
         new NodeStatusPublisher(
             config, slots, arrays, remembered, iscsi, waitReports, health, traffic, events, env);
@@ -162,7 +162,9 @@ var traffic = new TrafficMonitor(config.name(), membership, arrays, health, env)
                 config.name(), config.scan(), core.catalog(), scanningNode, arrays, env),
             iscsi,
             waitReports,
-health, traffic, peerDiskLocator,
+            health,
+            traffic,
+            peerDiskLocator,
             remembered,
             syncLimits,
             volumes,

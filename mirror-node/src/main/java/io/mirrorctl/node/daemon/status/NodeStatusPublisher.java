@@ -1,6 +1,5 @@
 package io.mirrorctl.node.daemon.status;
 
-import io.mirrorctl.node.daemon.traffic.TrafficMonitor;
 import io.mirrorctl.core.block.DiskPathCheckCache;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.cluster.ClusterMembership;
@@ -17,6 +16,7 @@ import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.health.NodeHealthMonitor;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
+import io.mirrorctl.node.daemon.traffic.TrafficMonitor;
 import io.mirrorctl.node.daemon.why.LockAndWaitReportCollector;
 import io.prometheus.metrics.model.snapshots.MetricSnapshots;
 import java.io.IOException;
@@ -41,7 +41,7 @@ public final class NodeStatusPublisher implements HttpEndpoint.Source, AutoClose
   private final NodeMetrics metrics;
   private final StatusPageFeed statusFeed;
   private final NodeHealthMonitor health;
-private final TrafficMonitor traffic;
+  private final TrafficMonitor traffic;
   private final EventFeed events;
   private final Env env;
   private volatile Future<?> pathChecks = CompletableFuture.completedFuture(null);
@@ -54,7 +54,8 @@ private final TrafficMonitor traffic;
       RememberedArrays remembered,
       IscsiFrontEnd iscsi,
       LockAndWaitReportCollector waitReports,
-      NodeHealthMonitor health, TrafficMonitor traffic,
+      NodeHealthMonitor health,
+      TrafficMonitor traffic,
       EventFeed events,
       Env env) {
     this.config = config;
@@ -64,7 +65,7 @@ private final TrafficMonitor traffic;
     this.events = events;
     this.env = env;
     this.health = health;
-this.traffic = traffic;
+    this.traffic = traffic;
     this.metrics = new NodeMetrics(arrays, slots, iscsi, health, env.wallClock());
     this.statusFeed =
         new StatusPageFeed(
@@ -108,7 +109,7 @@ this.traffic = traffic;
   /** Records that the node is now serving, and starts the periodic checks. */
   public void start() {
     health.start(remembered::isLoaded);
-traffic.start();
+    traffic.start();
     pathChecks =
         env.repeat(
             "check the paths of members", DiskPathCheckCache.POLL_INTERVAL, this::checkPaths);
@@ -124,7 +125,7 @@ traffic.start();
   public void close() {
     serving = false;
     health.close();
-traffic.close();
+    traffic.close();
     pathChecks.cancel(false);
   }
 

@@ -1,6 +1,5 @@
 package io.mirrorctl.node.daemon.status;
 
-import io.mirrorctl.node.daemon.traffic.TrafficMonitor;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.BuildIdentity;
@@ -29,6 +28,7 @@ import io.mirrorctl.node.daemon.status.StatusPageModel.ArrayView;
 import io.mirrorctl.node.daemon.status.StatusPageModel.Copy;
 import io.mirrorctl.node.daemon.status.StatusPageModel.Peer;
 import io.mirrorctl.node.daemon.status.StatusPageModel.Window;
+import io.mirrorctl.node.daemon.traffic.TrafficMonitor;
 import io.mirrorctl.node.daemon.why.LockAndWaitReportCollector;
 import java.io.IOException;
 import java.time.Duration;
@@ -67,7 +67,7 @@ final class StatusPageCollector {
   private final RequestRateTracker requestRates;
   private final AsyncProbeResultCache<Cluster> cluster;
   private final NodeHealthMonitor health;
-private final TrafficMonitor traffic;
+  private final TrafficMonitor traffic;
   private final IscsiFrontEnd iscsi;
   private final AsyncProbeResultCache<List<BlockedOperation>> waits;
   private final Map<RunningArray, AsyncProbeResultCache<List<DirtyChunkMap>>> dirtyMaps =
@@ -82,7 +82,8 @@ private final TrafficMonitor traffic;
       IscsiFrontEnd iscsi,
       EventFeed events,
       LockAndWaitReportCollector waitReports,
-      NodeHealthMonitor health, TrafficMonitor traffic,
+      NodeHealthMonitor health,
+      TrafficMonitor traffic,
       Env env) {
     this.slots = slots;
     this.arrays = arrays;
@@ -97,7 +98,7 @@ private final TrafficMonitor traffic;
             this::queryCluster,
             env);
     this.health = health;
-this.traffic = traffic;
+    this.traffic = traffic;
     this.iscsi = iscsi;
     this.waits =
         new AsyncProbeResultCache<>(
@@ -138,7 +139,8 @@ this.traffic = traffic;
         problems,
         arrayViews,
         absent,
-        health.pools(), traffic.withHistory(),
+        health.pools(),
+        traffic.withHistory(),
         health.fileSystems().stream()
             .map(usage -> new StatusPageModel.Mount(health.nodeOf(usage), usage))
             .toList(),

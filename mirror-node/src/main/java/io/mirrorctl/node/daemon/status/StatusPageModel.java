@@ -1,11 +1,11 @@
 package io.mirrorctl.node.daemon.status;
 
-import io.mirrorctl.node.daemon.ClusterTraffic;
 import com.fasterxml.jackson.annotation.JsonInclude;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.ArrayHolder;
 import io.mirrorctl.node.daemon.BlockedOperation;
+import io.mirrorctl.node.daemon.ClusterTraffic;
 import io.mirrorctl.node.daemon.FileSystemUsage;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.PoolOverview;
@@ -35,7 +35,8 @@ record StatusPageModel(
     Health health,
     List<ArrayView> arrays,
     List<AbsentArray> absent,
-    PoolOverview storage, ClusterTraffic traffic,
+    PoolOverview storage,
+    ClusterTraffic traffic,
     List<Mount> mounts,
     List<Peer> nodes,
     List<OlderService> olderServices,

@@ -1,12 +1,12 @@
 package io.mirrorctl.node.daemon.sync;
 
-import io.mirrorctl.node.daemon.inventory.ReportExchange;
 import com.google.common.collect.Maps;
 import io.mirrorctl.cluster.ClusterNode;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
+import io.mirrorctl.node.daemon.inventory.ReportExchange;
 import io.mirrorctl.node.daemon.sync.NodeLoad.ArrayLoad;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -64,13 +64,15 @@ public final class ClientLoadMonitor implements AutoCloseable {
       return;
     }
     try {
-      List<LoadReport> peers = membership.isPresent() ? exchange().peers().values().asList() : List.of();
+      List<LoadReport> peers =
+          membership.isPresent() ? exchange().peers().values().asList() : List.of();
       Map<RunningArray, ArrayLoad> own = measure();
       var node = new NodeLoad(List.copyOf(own.values()), peers);
       own.forEach(
           (array, load) -> array.sync().otherClientLoad(load.syncing() ? node.beside(load) : 0));
       if (membership.isPresent()) {
-        exchange().publish(Optional.of(node.report()).filter(report -> !report.equals(LoadReport.EMPTY)));
+        exchange()
+            .publish(Optional.of(node.report()).filter(report -> !report.equals(LoadReport.EMPTY)));
       }
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "cannot exchange the load of clients: {0}", e.getMessage());

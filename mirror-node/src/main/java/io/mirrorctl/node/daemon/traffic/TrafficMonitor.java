@@ -108,7 +108,7 @@ public final class TrafficMonitor implements AutoCloseable {
     }
     try {
       if (env.millis() - sampler.previousMillis() >= ClusterTraffic.INTERVAL.toMillis()) {
-own.add(sampler.sample(env.millis(), sources()));
+        own.add(sampler.sample(env.millis(), sources()));
       }
     } finally {
       samplerLock.unlock();
@@ -179,8 +179,8 @@ own.add(sampler.sample(env.millis(), sources()));
                     .receive(report, now)));
     peerHistories
         .entrySet()
-        .removeIf(
-            peer -> !latest.reports().containsKey(peer.getKey()) && peer.getValue().hasExpired(now));
+        .removeIf(peer ->
+            !latest.reports().containsKey(peer.getKey()) && peer.getValue().hasExpired(now));
     responses = Optional.of(latest);
   }
 
@@ -239,7 +239,9 @@ own.add(sampler.sample(env.millis(), sources()));
         report.ifPresent(one -> one.arrays().forEach(names::putIfAbsent));
         if (peer.isSilent() || peer.waiting().isPresent()) {
           missing.add(Absence.NO_RESPONSE.of(peer.name()));
-        } else if (known.filter(all -> !all.reports().containsKey(peer.incarnation())).isPresent()) {
+        } else if (known
+            .filter(all -> !all.reports().containsKey(peer.incarnation()))
+            .isPresent()) {
           missing.add(Absence.UNSUPPORTED.of(peer.name()));
         } else if (report.isEmpty() && now - current.since() < RESPONSE_MILLIS) {
           missing.add(Absence.PENDING.of(peer.name()));

@@ -2,13 +2,13 @@ package io.mirrorctl.node.daemon.traffic;
 
 import static java.util.Objects.requireNonNull;
 
-import java.util.List;
 import com.google.common.collect.Maps;
 import io.mirrorctl.node.daemon.IoRates;
 import io.mirrorctl.node.daemon.meter.InFlightRequests;
 import io.mirrorctl.node.daemon.meter.LatencyHistogram;
 import io.mirrorctl.node.daemon.meter.MeteredDevice;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
@@ -28,7 +28,11 @@ final class TrafficSampler {
    * @param syncing whether this node is copying or checking the array
    * @param members each member, with its pool if it is in one
    */
-  record Source(UUID uuid, MeteredDevice clients, boolean syncing, Map<MeteredDevice, Optional<UUID>> members) {}
+  record Source(
+      UUID uuid,
+      MeteredDevice clients,
+      boolean syncing,
+      Map<MeteredDevice, Optional<UUID>> members) {}
 
   private record Totals(MeteredDevice.Counts counts, long read, long write, long flush) {
     static final Totals ZERO = new Totals(new MeteredDevice.Counts(0, 0, 0, 0, 0, 0), 0, 0, 0);
@@ -77,12 +81,14 @@ final class TrafficSampler {
     for (Source array : arrays) {
       IoRates clients = measure(array.clients(), seconds, totals);
       busy.merge(array.uuid(), clients, IoRates::plus);
-      array.members().forEach((member, pool) -> {
-        IoRates rates = measure(member, seconds, totals);
-        if (pool.isPresent() && (clients.hasRequests() || array.syncing())) {
-          busy.merge(pool.get(), rates, IoRates::plus);
-        }
-      });
+      array
+          .members()
+          .forEach((member, pool) -> {
+            IoRates rates = measure(member, seconds, totals);
+            if (pool.isPresent() && (clients.hasRequests() || array.syncing())) {
+              busy.merge(pool.get(), rates, IoRates::plus);
+            }
+          });
     }
     previous = totals;
     previousMillis = nowMillis;

@@ -41,12 +41,13 @@ final class TrafficTotals {
 
   /** Adds the earlier rates of a node, which may have left the cluster since. */
   void addPast(TrafficHistory history) {
-    // Fixed boundaries keep the shape of a graph as it moves.
-    long start = (Math.floorDiv(nowMillis, POINT_MILLIS) - POINTS) * POINT_MILLIS;
+    // Fixed boundaries keep the shape of a graph as it moves. The last point is unfinished, so
+    // that a short burst does not vanish between the current rates and the history.
+    long start = (Math.floorDiv(nowMillis, POINT_MILLIS) + 1 - POINTS) * POINT_MILLIS;
     for (int step = 0; step < POINTS * STEPS_PER_POINT; step++) {
       int point = step / STEPS_PER_POINT;
       history
-          .at(start + (step + 1) * STEP_MILLIS)
+          .at(Math.min(nowMillis, start + (step + 1) * STEP_MILLIS))
           .forEach((uuid, rates) -> {
             List<IoRates> points =
                 past.computeIfAbsent(

@@ -5,9 +5,9 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.node.daemon.ClusterTraffic;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.daemon.ClusterTraffic;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.HttpAddress;
 import io.mirrorctl.node.daemon.PoolOverview;
@@ -56,7 +56,8 @@ class HttpEndpointTest {
         new Health(node, problems, List.of()),
         List.of(),
         List.of(),
-        PoolOverview.NONE, new ClusterTraffic(List.of(), List.of(), List.of(), true),
+        PoolOverview.NONE,
+        new ClusterTraffic(List.of(), List.of(), List.of(), true),
         List.of(),
         List.of(),
         List.of(),

@@ -125,10 +125,11 @@ class TrafficTest {
     assertThat(volume.rates().writeLatency()).hasValueCloseTo(0.004, within(1e-6));
     assertThat(volume.rates().readLatency()).isEmpty();
     assertThat(volume.history()).hasSize(50);
-    assertThat(volume.history().subList(38, 41))
+    assertThat(volume.history().subList(37, 40))
         .as("a minute ago")
         .extracting(IoRates::writes)
         .containsExactly(0f, 60f, 0f);
+    assertThat(volume.history().getLast().writes()).isCloseTo(400, within(0.01f));
     assertThat(totals.of(new UUID(0, 2), "idle").history()).isEmpty();
   }
 
