@@ -74,8 +74,8 @@ final class TrafficFormatter {
       String title, List<Device> devices, int limit, boolean complete) {
     return devices.stream()
         .sorted(
-            Comparator.comparing((Device device) -> device.rates().requests())
-                .thenComparing(device -> device.rates().inFlight())
+            Comparator.comparingDouble((Device device) -> device.rates().requests())
+                .thenComparingDouble(device -> device.rates().inFlight())
                 .reversed())
         .limit(limit)
         .map(device -> row(title, device, complete))
