@@ -41,8 +41,10 @@ final class PrintedCommand {
           "--add-exports",
           "--add-opens",
           "--backup",
+          "--clear-groups",
           "--collect",
           "--crkey",
+          "--deferred",
           "--description",
           "--detach",
           "--detail",
@@ -57,16 +59,22 @@ final class PrintedCommand {
           "--long",
           "--no-block",
           "--no-canonicalize",
+          "--no-new-privs",
           "--now",
           "--out",
           "--param-rk",
           "--property",
           "--quiet",
+          "--regid",
           "--register",
           "--relocate",
+          "--reset-env",
+          "--retry",
+          "--reuid",
           "--rrega",
           "--runtime",
           "--sector-size",
+          "--set-capacity",
           "--setrw",
           "--settle",
           "--show",
@@ -74,8 +82,7 @@ final class PrintedCommand {
           "--stop",
           "--unfreeze",
           "--value",
-          "--zeroout",
-          "--set-capacity");
+          "--zeroout");
 
   private static final Pattern START =
       Pattern.compile("(?<![\\w/@.-])(?:[\\w.]*/[\\w./-]*)?mirrorctl +(?=[a-z-])(?!mirrorctl)");
