@@ -58,6 +58,7 @@ class StatusPageIT {
         Awaitility.await()
             .until(() -> browser.value("document.title").equals("Node n2 is down. – n1"));
         assertThat(browser.text()).doesNotContain("node-down");
+        assertThatAnEffectIsPartOfTheProblem(browser);
         browser.click("[data-key*=node-down] summary");
         var _ = browser.value("(document.body.replaceChildren(), location.reload())");
         browser.await("node-down");
@@ -71,6 +72,22 @@ class StatusPageIT {
         browser.await("No response from node n1");
       }
     }
+  }
+
+  /** The nodes share their disks, so the test adds the effect that a lost pool would have. */
+  private static void assertThatAnEffectIsPartOfTheProblem(Browser browser) throws Exception {
+    String cards =
+        browser.value(
+            """
+            (() => {
+              const { problems } = state.health;
+              problems.push({ ...problems[0], code: 'pool-degraded', headline: 'A pool is lost.', causedBy: 'n2' });
+              const cards = grouped(leadingProblems()).map(problem).map(card => card.textContent);
+              problems.pop();
+              return cards.filter(text => text.includes('A pool is lost.')).join('\\n');
+            })()\
+            """);
+    assertThat(cards).contains("Node n2 is down.", "1 effect: A pool is lost.").hasLineCount(1);
   }
 
   private static void assertThatThePageDrawsTheWritesOf(NodeProcess node, Browser browser)
