@@ -120,7 +120,7 @@ public record DeviceStack(List<Layer> layers) {
     }
   }
 
-  /** {@code umount} would act on another file system that is mounted over or inside this one. */
+  /** Spares a mount with another file system over or inside it, which would be removed too. */
   private static void unmount(MountPoint mount, List<String> options) throws IOException {
     List<MountPoint> all = MountPoint.all();
     if (all.contains(mount) && mount.obstacles(all).isEmpty()) {

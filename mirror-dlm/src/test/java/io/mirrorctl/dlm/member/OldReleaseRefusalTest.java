@@ -79,9 +79,13 @@ class OldReleaseRefusalTest {
 
       // An old release accepts every node, including itself.
       private StoreEntry recent(StoreEntry entry) {
-        String version = "parameter mirrorctl.version";
+        // The parameters are sorted.
         String text =
-            entry.data().text().replace(RECOVERY, "").replace(version, RECOVERY + version);
+            entry
+                .data()
+                .text()
+                .replace(RECOVERY, "")
+                .replaceFirst("parameter mirrorctl\\.[s-z]", RECOVERY + "$0");
         return new StoreEntry(Bytes.utf8(text), entry.version(), entry.session());
       }
     };
