@@ -514,7 +514,7 @@ class FailoverControllerTest {
 
     host.healthy = false;
     until(() -> {
-      now += Duration.ofSeconds(1).toNanos();
+      passOneSecond();
       return !reports.isEmpty();
     });
     assertThat(nextReport()).startsWith("failed the health command has not succeeded for 5 s");
@@ -544,12 +544,16 @@ class FailoverControllerTest {
             withHealth(2).health(),
             2));
     until(() -> {
-      now += Duration.ofSeconds(1).toNanos();
+      passOneSecond();
       return !reports.isEmpty();
     });
     assertThat(nextReport()).startsWith("installFailed the health command");
     awaitQueries(4);
     assertThat(reports).isEmpty();
+  }
+
+  private synchronized void passOneSecond() {
+    now += Duration.ofSeconds(1).toNanos();
   }
 
   private static FailoverSettings settings(long revision, String... units) {
