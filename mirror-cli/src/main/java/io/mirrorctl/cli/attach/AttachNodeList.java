@@ -28,7 +28,7 @@ import java.util.function.Supplier;
  * @param nodes the local node, followed by the other nodes of its cluster if the array is shared
  * @param tls the local node's client certificates
  */
-record AttachNodeList(List<NbdUri> nodes, NbdClientTls tls) {
+public record AttachNodeList(List<NbdUri> nodes, NbdClientTls tls) {
   private static final Duration RETRY_INTERVAL = Duration.ofSeconds(1);
 
   /**
@@ -88,7 +88,8 @@ record AttachNodeList(List<NbdUri> nodes, NbdClientTls tls) {
     }
   }
 
-  static AttachNodeList query(NodeClient node, String array)
+  /** Queries a node once. */
+  public static AttachNodeList query(NodeClient node, String array)
       throws IOException, InterruptedException {
     List<String> localAddresses = node.call(new NodeRequest.NbdAddresses());
     if (localAddresses.isEmpty()) {
@@ -131,7 +132,7 @@ record AttachNodeList(List<NbdUri> nodes, NbdClientTls tls) {
   }
 
   /** Returns this list as the failover supervisor stores it. */
-  FailoverConfig.Nodes forFailover() {
+  public FailoverConfig.Nodes forFailover() {
     return new FailoverConfig.Nodes(nodes, tls);
   }
 

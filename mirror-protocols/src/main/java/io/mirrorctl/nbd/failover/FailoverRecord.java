@@ -286,6 +286,11 @@ public record FailoverRecord(
         .toList();
   }
 
+  /** Returns whether the hosts hold the array for pods, which Kubernetes moves. */
+  public boolean servesPods() {
+    return settings.equals(FailoverSettings.FOR_PODS);
+  }
+
   /** Returns whether the array has candidates. */
   public boolean inUse() {
     return !candidates().isEmpty();

@@ -27,6 +27,12 @@ public record FailoverSettings(
   static final String REVISION = "revision";
 
   /**
+   * The stored settings of hosts that hold a volume for Kubernetes pods. No other settings equal
+   * them, so such hosts and those of {@code attach --failover} refuse each other.
+   */
+  public static final Map<String, String> FOR_PODS = Map.of("kubernetes", "pods");
+
+  /**
    * A shell command whose exit status tells whether the services work.
    *
    * @param timeout how long it may keep failing, or take to answer
