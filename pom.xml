@@ -44,9 +44,6 @@
     <logback.version>1.6.8</logback.version>
     <prometheus.version>1.10.0</prometheus.version>
     <tlschannel.version>0.10.1</tlschannel.version>
-    <grpc.version>1.85.1</grpc.version>
-    <protobuf.version>4.36.2</protobuf.version>
-    <fabric8.version>8.0.0</fabric8.version>
     <junit.version>5.14.5</junit.version>
     <assertj.version>3.27.7</assertj.version>
     <awaitility.version>4.4.0</awaitility.version>

@@ -13,7 +13,7 @@ disk_size=512M # XFS needs 300 MiB.
 usr_copy_options=()
 
 fail() {
-  printf 'packaging/try-cluster: %s\n' "$1" >&2
+  printf 'packaging/%s: %s\n' "${0##*/}" "$1" >&2
   exit 1
 }
 

@@ -86,6 +86,7 @@ public final class LogSetup extends ContextAwareBase implements Configurator {
     if (level.isEmpty()) {
       context.getLogger(EventFeed.INCIDENT_LOG).setLevel(Level.INFO);
       context.getLogger("io.mirrorctl.cluster.DeadNodeTakeover").setLevel(Level.INFO);
+      context.getLogger("io.mirrorctl.kubernetes").setLevel(Level.INFO);
     }
     if (root.getLevel() == Level.WARN) {
       // mirrorctl has its own messages for what these libraries warn about, such as a lost

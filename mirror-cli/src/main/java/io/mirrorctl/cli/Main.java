@@ -20,14 +20,7 @@ public final class Main {
     if (servesWriteback(List.of(args))) {
       PrctlIoFlusherFlag.markProcess(); // This call may restart the JVM, so it comes first.
     }
-    OutOfMemoryExitHandler.install();
-    LogSetup.enable();
-    // Otherwise, the JVM prints a four-line warning about Netty that users cannot act on.
-    System.getProperties().putIfAbsent("io.netty.noUnsafe", "true");
-    if (outlivesUpgrades(List.of(args))) {
-      InstalledFilePinner.pin(Env.system());
-      HeapTrimmer.install(Env.system());
-    }
+    prepareProcess(outlivesUpgrades(List.of(args)));
     if (args.length == 2 && args[0].equals(AttachWorkerMain.COMMAND)) {
       AttachWorkerMain.run(Path.of(args[1]));
     }
@@ -42,6 +35,22 @@ public final class Main {
     commandLine.setOut(new PrintWriter(System.out, true, System.out.charset()));
     System.setOut(System.err);
     System.exit(execute(commandLine, args));
+  }
+
+  /**
+   * Prepares the logging and the memory handling of a process that the launcher has started.
+   *
+   * @param outlivesUpgrades whether the process may still run when its files have been replaced
+   */
+  public static void prepareProcess(boolean outlivesUpgrades) {
+    OutOfMemoryExitHandler.install();
+    LogSetup.enable();
+    // Otherwise, the JVM prints a four-line warning about Netty that users cannot act on.
+    System.getProperties().putIfAbsent("io.netty.noUnsafe", "true");
+    if (outlivesUpgrades) {
+      InstalledFilePinner.pin(Env.system());
+      HeapTrimmer.install(Env.system());
+    }
   }
 
   /** Exits if systemd has dropped a setting of the service that this process belongs to. */

@@ -1,12 +1,14 @@
 package io.mirrorctl.manual;
 
 import static com.google.common.base.Preconditions.checkState;
+import static java.util.Comparator.comparing;
 
 import com.google.common.base.Splitter;
 import java.io.IOException;
 import java.io.Reader;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Properties;
 import java.util.stream.Stream;
@@ -14,7 +16,8 @@ import java.util.stream.Stream;
 /**
  * The libraries and the Java runtime that a package ships.
  *
- * @param home the directory of the program, which contains {@code lib} and {@code java}
+ * @param home the directory of the program, which contains {@code lib}, {@code kubernetes/lib} and
+ *     {@code java}
  * @param jdk the JDK from which the runtime was linked
  * @param notices the directory {@code packaging/notices}
  */
@@ -27,11 +30,16 @@ record PackageContents(Path home, Path jdk, Path notices) {
     return new PackageContents(Path.of(arguments[0]), Path.of(arguments[1]), Path.of(arguments[2]));
   }
 
-  /** Returns the jars in {@code lib}, sorted by name. */
+  /** Returns the libraries of the program and of the CSI driver, sorted by name. */
   List<Path> jars() throws IOException {
-    try (Stream<Path> files = Files.list(home.resolve("lib"))) {
-      return files.sorted().toList();
+    List<Path> jars = new ArrayList<>();
+    for (String directory : List.of("lib", "kubernetes/lib")) {
+      try (Stream<Path> files = Files.list(home.resolve(directory))) {
+        files.forEach(jars::add);
+      }
     }
+    jars.sort(comparing(Path::getFileName));
+    return jars;
   }
 
   static boolean isThirdParty(Path jar) {

@@ -7,15 +7,18 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.Map;
+import java.util.Set;
+import java.util.stream.Stream;
 import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.json.JsonMapper;
 import tools.jackson.databind.node.ObjectNode;
 
 /**
- * A build tool that turns Maven's CycloneDX SBOM of mirror-cli into the SBOM of a package. It
- * verifies that the components are exactly the shipped jars, and adds what Maven does not know: the
- * Java runtime and the commit.
+ * A build tool that turns Maven's CycloneDX SBOMs of mirror-cli and mirror-kubernetes into the SBOM
+ * of a package. It verifies that the components are exactly the shipped jars, and adds what Maven
+ * does not know: the Java runtime and the commit.
  */
 public final class PackageSbom {
   private static final String RUNTIME_REFERENCE = "java-runtime";
@@ -25,14 +28,37 @@ public final class PackageSbom {
   /**
    * Writes the SBOM.
    *
-   * @param arguments the program's directory, the JDK, {@code packaging/notices}, Maven's SBOM, the
-   *     identity of the build, and the output
+   * @param arguments the program's directory, the JDK, {@code packaging/notices}, Maven's two
+   *     SBOMs, the identity of the build, and the output
    */
   public static void main(String[] arguments) throws IOException {
     var json = new JsonMapper();
     var sbom = (ObjectNode) json.readTree(Path.of(arguments[3]));
-    complete(sbom, PackageContents.of(arguments), arguments[4]);
-    json.writerWithDefaultPrettyPrinter().writeValue(Path.of(arguments[5]), sbom);
+    PackageContents contents = PackageContents.of(arguments);
+    addDriver(sbom, json.readTree(Path.of(arguments[4])), contents);
+    complete(sbom, contents, arguments[5]);
+    json.writerWithDefaultPrettyPrinter().writeValue(Path.of(arguments[6]), sbom);
+  }
+
+  /** Adds the CSI driver, and the libraries that only it uses. */
+  static void addDriver(ObjectNode sbom, JsonNode driverSbom, PackageContents contents)
+      throws IOException {
+    Set<String> known = new HashSet<>(sbom.findValuesAsString("bom-ref"));
+    var driver = (ObjectNode) driverSbom.at("/metadata/component");
+    // Maven has no checksum of the module that an SBOM describes.
+    for (Path jar : contents.jars()) {
+      if (jar.getFileName().toString().startsWith("mirror-kubernetes-")) {
+        driver.putArray("hashes").addObject().put("alg", "SHA-256").put("content", sha256(jar));
+      }
+    }
+    Stream.concat(Stream.of(driver), driverSbom.path("components").valueStream())
+        .filter(component -> !known.contains(component.path("bom-ref").asString()))
+        .forEach(sbom.withArray("components")::add);
+    driverSbom
+        .path("dependencies")
+        .valueStream()
+        .filter(dependency -> !known.contains(dependency.path("ref").asString()))
+        .forEach(sbom.withArray("dependencies")::add);
   }
 
   static void complete(ObjectNode sbom, PackageContents contents, String build) throws IOException {
@@ -64,7 +90,7 @@ public final class PackageSbom {
   private static void verify(JsonNode sbom, PackageContents contents) throws IOException {
     Map<String, Path> unlisted = new HashMap<>();
     for (Path jar : contents.jars()) {
-      unlisted.put(Hashing.sha256().hashBytes(Files.readAllBytes(jar)).toString(), jar);
+      unlisted.put(sha256(jar), jar);
     }
     for (JsonNode component : sbom.path("components")) {
       Path jar = unlisted.remove(sha256(component));
@@ -87,6 +113,10 @@ public final class PackageSbom {
         unlisted.isEmpty(),
         "the SBOM lacks the shipped jars %s; run mvn clean and build again",
         unlisted.values());
+  }
+
+  private static String sha256(Path jar) throws IOException {
+    return Hashing.sha256().hashBytes(Files.readAllBytes(jar)).toString();
   }
 
   private static String sha256(JsonNode component) {

@@ -27,6 +27,7 @@ class PackageContentsTest {
   @BeforeEach
   void createPackage() throws IOException {
     Files.createDirectory(home.resolve("lib"));
+    Files.createDirectories(home.resolve("kubernetes/lib"));
     Files.writeString(home.resolve("release"), "JAVA_RUNTIME_VERSION=\"25.0.3+9\"\n");
     contents = new PackageContents(home, home, Path.of("../packaging/notices"));
   }
@@ -64,6 +65,22 @@ class PackageContentsTest {
     assertThat(sbom.at("/components/1/version").asString()).isEqualTo("25.0.3+9");
     assertThat(sbom.at("/metadata/component/properties/0/value").asString())
         .isEqualTo("0.5.0+1.gab");
+  }
+
+  @Test
+  void theSbomGainsTheDriverAndListsEachSharedLibraryOnce() throws IOException {
+    list(ship("guava-1.jar", "A.class"), "Apache-2.0");
+    list(ship("../kubernetes/lib/gson-1.jar", "A.class"), "Apache-2.0");
+    ship("../kubernetes/lib/mirror-kubernetes-1.jar", "A.class");
+    ObjectNode driver = sbom.deepCopy();
+    driver.withObject("/metadata/component").put("bom-ref", "driver");
+    sbom.withArray("components").remove(1);
+
+    PackageSbom.addDriver(sbom, driver, contents);
+    PackageSbom.complete(sbom, contents, "0.5.0");
+
+    assertThat(sbom.findValuesAsString("bom-ref"))
+        .containsExactly("guava-1.jar", "driver", "gson-1.jar", "java-runtime");
   }
 
   @Test
@@ -107,6 +124,7 @@ class PackageContentsTest {
   private void list(Path jar, String license) throws IOException {
     ObjectNode component = sbom.withArray("components").addObject();
     component.put("purl", jar.getFileName().toString());
+    component.put("bom-ref", jar.getFileName().toString());
     component.withArray("licenses").addObject().putObject("license").put("id", license);
     component
         .withArray("hashes")

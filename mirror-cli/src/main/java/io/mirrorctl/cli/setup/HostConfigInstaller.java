@@ -444,6 +444,15 @@ final class HostConfigInstaller {
   }
 
   private void activate(String unit, boolean changed, boolean wait) throws IOException {
+    activate(unit, changed, wait, "mirrorctl setup");
+  }
+
+  /**
+   * Enables and starts a unit, or restarts it if its settings have changed.
+   *
+   * @param retry the command with which the operator continues after a failure
+   */
+  void activate(String unit, boolean changed, boolean wait, String retry) throws IOException {
     try {
       if (!host.systemd().isEnabled(unit)) {
         steps.accept(new Step("enable", unit));
@@ -458,13 +467,14 @@ final class HostConfigInstaller {
     } catch (IOException e) {
       throw new CommandException(
           ExitCode.FAILED,
-          "%1$s has not started: %2$s; find the reason with journalctl -u %1$s, and then run mirrorctl setup to continue"
-              .formatted(unit, e.getMessage()),
+          "%1$s has not started: %2$s; find the reason with journalctl -u %1$s, and then run %3$s to continue"
+              .formatted(unit, e.getMessage(), retry),
           e);
     }
   }
 
-  private void systemctl(String... arguments) throws IOException {
+  /** Runs an action of systemctl, except in a dry run. */
+  void systemctl(String... arguments) throws IOException {
     if (!dryRun) {
       host.systemd().runWithin(START_TIMEOUT, arguments);
     }

@@ -9,6 +9,7 @@ import io.mirrorctl.nbd.client.PlainClientQuery;
 import io.mirrorctl.node.answer.ReportedState.OfMember;
 import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.AutostartNames;
+import io.mirrorctl.node.daemon.ClusterVersions;
 import io.mirrorctl.node.daemon.HostShutdownReadiness;
 import io.mirrorctl.node.daemon.KnownServerAddresses;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -49,6 +50,9 @@ interface RunningServices {
 
   /** Describes the outside clients whose files lack a key that this host accepts, with advice. */
   List<String> outdatedClients() throws IOException, InterruptedException;
+
+  /** Returns the builds that the services of the cluster run. */
+  ClusterVersions versions() throws IOException, InterruptedException;
 
   /** Returns the time of a monotonic clock. */
   long millis();
@@ -112,6 +116,11 @@ interface RunningServices {
           .filter(ProblemCode.CLIENT_OUTDATED::matches)
           .map(problem -> problem.headline() + " mirrorctl status shows how to issue new files.")
           .toList();
+    }
+
+    @Override
+    public ClusterVersions versions() throws IOException, InterruptedException {
+      return node.call(new NodeRequest.Versions());
     }
 
     @Override

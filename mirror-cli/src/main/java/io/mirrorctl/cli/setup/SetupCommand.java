@@ -24,6 +24,7 @@ import java.nio.file.attribute.PosixFilePermissions;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
+import java.util.function.Consumer;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Mixin;
 import picocli.CommandLine.Option;
@@ -42,10 +43,13 @@ import picocli.CommandLine.Option;
       "",
       "Example: mirrorctl setup --pool /dev/sdb --pool /dev/sdc",
       "         mirrorctl setup --cluster lab --hosts h1,h2,h3 --pool /dev/sdb",
-      "         mirrorctl setup --join lab.cluster --pool /dev/sdb"
+      "         mirrorctl setup --join lab.cluster --pool /dev/sdb",
+      "         mirrorctl setup --kubernetes --token-file token"
     })
 public final class SetupCommand extends Subcommand {
   @Mixin private SetupOptions options;
+
+  @Mixin private KubernetesOptions kubernetes;
 
   @Option(
       names = "--remove",
@@ -60,7 +64,8 @@ public final class SetupCommand extends Subcommand {
           "With --remove, continue even if this host has the last copy of a snapshot. With"
               + " --replace-pool, give up the data that only the dead pool has. With"
               + " --hosts, drop a host that is still running. With --new-key, continue although outside"
-              + " clients have no new files. No file is erased.")
+              + " clients have no new files. With --remove-kubernetes, continue although the kubelet"
+              + " lists volumes. No file is erased.")
   private boolean force;
 
   @Mixin private DryRunOption dryRun;
@@ -93,11 +98,14 @@ public final class SetupCommand extends Subcommand {
     work().begin(new CommandWork(CommandWork.Kind.FOREGROUND, "the setup of this host", "status"));
     if (force
         && !remove
+        && !kubernetes.remove
         && options.replacedPool.isEmpty()
         && options.hosts.isEmpty()
         && !options.newKey) {
-      throw usage("--force requires --remove, --replace-pool, --hosts or --new-key");
+      throw usage(
+          "--force requires --remove, --replace-pool, --hosts, --new-key or --remove-kubernetes");
     }
+    checkKubernetesOptions();
     if (!Files.isWritable(host.path("/etc"))) {
       throw new CommandException(ExitCode.FAILED, "setup cannot write to /etc; run it as root");
     }
@@ -109,27 +117,35 @@ public final class SetupCommand extends Subcommand {
                 new IOException(
                     "another setup is running on this host; wait until it has finished"))) {
       Optional<SetupState> state = SetupState.load(host);
-      var installer =
-          new HostConfigInstaller(
-              host,
-              state,
-              dryRun.isGiven(),
-              step -> {
-                steps.add(step);
-                if (console.isHumanReadable()) {
-                  console.print(
-                      CommandOutputReport.builder()
-                          .line("%-8s%s".formatted(step.action(), step.target()))
-                          .build());
-                }
-              });
+      Consumer<HostConfigInstaller.Step> reporter =
+          step -> {
+            steps.add(step);
+            if (console.isHumanReadable()) {
+              console.print(
+                  CommandOutputReport.builder()
+                      .line("%-8s%s".formatted(step.action(), step.target()))
+                      .build());
+            }
+          };
+      var installer = new HostConfigInstaller(host, state, dryRun.isGiven(), reporter);
+      var driver =
+          new KubernetesSetup(
+              host, installer, dryRun.isGiven(), reporter, note -> console.note("%s", note));
       Optional<HostSetupSettings> previous = state.map(SetupState::settings);
       var exports =
           new DiskExportPreparer(host, dryRun.isGiven(), note -> console.note("%s", note));
-      summary =
-          remove
-              ? uninstall(previous, installer, exports, console)
-              : install(state, installer, exports, console);
+      if (kubernetes.enable) {
+        summary = driver.enable(kubernetes, state, services);
+      } else if (kubernetes.remove) {
+        if (!force) {
+          driver.checkDrained();
+        }
+        summary = driver.remove();
+      } else if (remove) {
+        summary = uninstall(previous, installer, driver, exports, console);
+      } else {
+        summary = install(state, installer, exports, console);
+      }
     } catch (IllegalArgumentException e) {
       throw usage("%s", e.getMessage());
     }
@@ -156,7 +172,7 @@ public final class SetupCommand extends Subcommand {
         console.note(
             "%s is still mounted, because a program uses it; stop that program, and unmount it",
             step.target());
-      } else if (remove && step.action().equals("keep")) {
+      } else if ((remove || kubernetes.remove) && step.action().equals("keep")) {
         console.note("%s is kept, because it was edited", step.target());
       }
     }
@@ -164,6 +180,24 @@ public final class SetupCommand extends Subcommand {
     keyAdvice.forEach(report::line);
     console.print(report.build());
     return ExitCode.DONE;
+  }
+
+  private void checkKubernetesOptions() {
+    if (kubernetes.hasSettings() && !kubernetes.enable) {
+      throw usage("--token-file, --kubeconfig and --kubelet-dir require --kubernetes");
+    }
+    if ((kubernetes.enable || kubernetes.remove)
+        && (kubernetes.enable == kubernetes.remove || remove || describesHost())) {
+      throw usage(
+          "%s concerns only the CSI driver; run setup separately for the other options",
+          kubernetes.enable ? "--kubernetes" : "--remove-kubernetes");
+    }
+  }
+
+  /** Returns whether any of the {@link SetupOptions} is given. */
+  private boolean describesHost() {
+    return requireNonNull(spec().mixins().get("options")).options().stream()
+        .anyMatch(spec().commandLine().getParseResult()::hasMatchedOption);
   }
 
   @Override
@@ -178,15 +212,18 @@ public final class SetupCommand extends Subcommand {
   private List<String> uninstall(
       Optional<HostSetupSettings> previous,
       HostConfigInstaller installer,
+      KubernetesSetup driver,
       DiskExportPreparer exports,
       Console console)
       throws IOException, InterruptedException {
     checkArgument(
-        requireNonNull(spec().mixins().get("options")).options().stream()
-            .noneMatch(spec().commandLine().getParseResult()::hasMatchedOption),
+        !describesHost(),
         "--remove removes all services, and can be combined only with --force and --dry-run; for one disk, use --remove-disk, and for one pool, --remove-pool");
     if (previous.isPresent()) {
       var guard = new ServiceRemovalGuard(host, network, node());
+      if (!force) {
+        driver.checkDrained();
+      }
       guard.checkNoAttachments();
       guard.checkUnused(previous.get(), previous.get().disks());
       if (previous.get().cluster().isPresent()) {
@@ -203,6 +240,7 @@ public final class SetupCommand extends Subcommand {
           && !dryRun.isGiven()) {
         keyReplacement(console).reportRemoval(previous.get());
       }
+      var _ = driver.remove();
       installer.uninstall();
       exports.forgetExcept(previous.get().disks(), List.of());
     }

@@ -90,6 +90,11 @@ final class TlsSurvey {
     return withoutTls.isEmpty() && faults.isEmpty() && !plainClients.isEmpty();
   }
 
+  /** Returns whether all servers require TLS. */
+  boolean isComplete() {
+    return obstacles().isEmpty() && acceptingBoth.isEmpty();
+  }
+
   /** Returns what the operator has to do next. */
   String nextStep() {
     if (!obstacles().isEmpty()) {

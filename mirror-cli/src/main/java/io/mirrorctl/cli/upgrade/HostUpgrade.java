@@ -43,7 +43,7 @@ final class HostUpgrade {
           ServiceKind.NODE, UpgradeTurn.Service.NODE);
 
   private static final Set<ServiceKind> AUXILIARIES =
-      Set.of(ServiceKind.MONITOR, ServiceKind.SHUTDOWN);
+      Set.of(ServiceKind.MONITOR, ServiceKind.SHUTDOWN, ServiceKind.CSI_DRIVER);
 
   /** The order of restarts. A node comes last, because it needs the other servers to start. */
   private static final List<ServiceKind> ORDER =
@@ -52,6 +52,7 @@ final class HostUpgrade {
           ServiceKind.DISK_SERVER,
           ServiceKind.NODE,
           ServiceKind.SHUTDOWN,
+          ServiceKind.CSI_DRIVER,
           ServiceKind.MONITOR);
 
   /** A step, which is reported when it begins. A dry run only reports it. */

@@ -13,6 +13,7 @@ import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.PlainClientQuery;
 import io.mirrorctl.net.TlsContexts;
+import io.mirrorctl.node.daemon.ClusterVersions;
 import io.mirrorctl.node.daemon.HostShutdownReadiness;
 import io.mirrorctl.node.daemon.health.KeyRecord;
 import java.io.IOException;
@@ -171,6 +172,11 @@ class KeyReplacementTest {
 
     @Override
     public void reloadAttachments() {}
+
+    @Override
+    public ClusterVersions versions() {
+      throw new AssertionError("only the CSI driver needs the versions");
+    }
 
     @Override
     public long millis() {

@@ -16,6 +16,7 @@ import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.PlainClientQuery.Report;
 import io.mirrorctl.nbd.client.PlainClientQuery.Support;
 import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.daemon.ClusterVersions;
 import io.mirrorctl.node.daemon.HostShutdownReadiness;
 import io.mirrorctl.node.daemon.HostShutdownReadiness.Reason;
 import io.mirrorctl.node.daemon.Severity;
@@ -189,6 +190,11 @@ class TlsRolloutTest {
     @Override
     public List<String> outdatedClients() {
       return List.of();
+    }
+
+    @Override
+    public ClusterVersions versions() {
+      throw new AssertionError("only the CSI driver needs the versions");
     }
 
     @Override

@@ -1,5 +1,6 @@
 package io.mirrorctl.kubernetes.csi;
 
+import io.mirrorctl.cli.host.KubernetesSettings;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.kubernetes.proto.Topology;
 import io.mirrorctl.node.daemon.control.NodeClient;
@@ -13,7 +14,7 @@ import io.mirrorctl.node.daemon.control.NodeClient;
  */
 public record Driver(String cluster, String host, NodeClient node, Env env) {
   /** The name by which Kubernetes objects refer to the driver. */
-  public static final String NAME = "csi.mirrorctl.io";
+  public static final String NAME = KubernetesSettings.DRIVER;
 
   /** The only topology key. It names the cluster, so a pod can move to any of its hosts. */
   public static final String TOPOLOGY_KEY = NAME + "/cluster";

@@ -11,6 +11,7 @@ public enum ServiceKind {
   NODE("node", "node"),
   MONITOR("monitor", "monitor"),
   SHUTDOWN("shutdown", "shutdown service"),
+  CSI_DRIVER("csi-driver", "CSI driver"),
   /** The supervisor of the attach service, which also runs the failover of its arrays. */
   ATTACH_SERVICE("attach-service", "attach service"),
   /** The supervisor of a single attached array. In release 0.3 and earlier, it has no worker. */

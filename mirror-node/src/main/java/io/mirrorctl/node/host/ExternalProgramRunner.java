@@ -61,7 +61,7 @@ public final class ExternalProgramRunner {
       this.output = output;
     }
 
-    String output() {
+    public String output() {
       return output;
     }
   }

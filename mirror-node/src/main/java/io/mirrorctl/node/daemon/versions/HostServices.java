@@ -43,6 +43,7 @@ public final class HostServices {
   private static final Path PROC = Path.of("/proc");
   private static final String JAR = "mirror-cli.jar";
   private static final String MAIN_CLASS = "io.mirrorctl.cli.Main";
+  private static final String DRIVER_MAIN_CLASS = "io.mirrorctl.kubernetes.CsiServiceMain";
   private static final String BUILD_OPTION = "-D" + BuildIdentity.PROPERTY + "=";
   private static final String BUILD_ENTRY = "META-INF/mirrorctl-build";
   private static final int MAX_BUILD_BYTES = 256;
@@ -203,12 +204,16 @@ public final class HostServices {
   private Optional<HostService> inspect(long pid, Path process, Path ownJar, boolean checkLibraries)
       throws IOException {
     List<String> words = commandLine(process);
-    int main = words.indexOf(MAIN_CLASS);
+    int driverMain = words.indexOf(DRIVER_MAIN_CLASS);
+    int main = driverMain < 0 ? words.indexOf(MAIN_CLASS) : driverMain;
     if (main < 1) {
       return Optional.empty();
     }
     List<String> arguments = words.subList(main + 1, words.size());
-    Optional<Path> jar = programJar(words.get(main - 1));
+    String classPath = words.get(main - 1);
+    // The CSI driver's own jars follow the program's.
+    Optional<Path> jar =
+        programJar(driverMain < 0 ? classPath : classPath.split(File.pathSeparator, 2)[0]);
     Optional<String> unit = unit(process);
     Optional<ServiceKind> kind = kind(arguments, unit.isPresent());
     if (jar.isEmpty() || kind.isEmpty()) {
@@ -254,6 +259,7 @@ public final class HostServices {
           case "node" -> ServiceKind.NODE;
           case "monitor" -> inUnit || has(arguments, "--exec") ? ServiceKind.MONITOR : null;
           case "order-shutdown" -> ServiceKind.SHUTDOWN;
+          case "csi-service" -> arguments.contains("run") ? ServiceKind.CSI_DRIVER : null;
           case "attach-service" -> arguments.contains("run") ? ServiceKind.ATTACH_SERVICE : null;
           case "attach" -> has(arguments, "--foreground") ? ServiceKind.ATTACH_SUPERVISOR : null;
           case "attach-worker" -> ServiceKind.ATTACH_WORKER;
