@@ -3,6 +3,7 @@ package io.mirrorctl.kubernetes.reconcile;
 import io.fabric8.kubernetes.api.model.HasMetadata;
 import io.fabric8.kubernetes.api.model.ObjectReference;
 import io.fabric8.kubernetes.api.model.ObjectReferenceBuilder;
+import io.fabric8.kubernetes.api.model.PersistentVolumeClaim;
 import io.fabric8.kubernetes.api.model.Quantity;
 import io.fabric8.kubernetes.client.KubernetesClient;
 import io.fabric8.kubernetes.client.dsl.base.PatchContext;
@@ -10,7 +11,9 @@ import io.fabric8.kubernetes.client.dsl.base.PatchType;
 import java.math.BigDecimal;
 import java.math.RoundingMode;
 import java.util.Map;
+import java.util.Optional;
 import java.util.function.Consumer;
+import java.util.regex.Pattern;
 import org.jspecify.annotations.Nullable;
 import tools.jackson.databind.node.JsonNodeFactory;
 import tools.jackson.databind.node.ObjectNode;
@@ -20,7 +23,25 @@ final class ApiObjects {
   /** The key of a size in requests and capacities. */
   static final String STORAGE = "storage";
 
+  private static final Pattern NAME = Pattern.compile("[a-z0-9][-.a-z0-9]{0,252}");
+
   private ApiObjects() {}
+
+  /** Returns whether a text that Kubernetes has not validated can be the name of an object. */
+  static boolean isName(String text) {
+    return NAME.matcher(text).matches();
+  }
+
+  /** Reads a claim. A later claim of the same name does not count. */
+  static Optional<PersistentVolumeClaim> claim(KubernetesClient client, ObjectReference claim) {
+    return Optional.ofNullable(
+            client
+                .persistentVolumeClaims()
+                .inNamespace(claim.getNamespace())
+                .withName(claim.getName())
+                .get())
+        .filter(found -> found.getMetadata().getUid().equals(claim.getUid()));
+  }
 
   static ObjectReference reference(HasMetadata object) {
     return new ObjectReferenceBuilder()

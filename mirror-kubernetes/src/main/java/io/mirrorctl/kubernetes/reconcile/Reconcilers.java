@@ -112,6 +112,11 @@ public final class Reconcilers implements AutoCloseable {
       LOG.log(Level.INFO, "this host now provisions the volumes of Kubernetes");
       var started = new Term(client, controller, driver, events);
       term = started;
+      Provisioner.start(started);
+      VolumeDeleter.start(started);
+      VolumeExpander.start(started);
+      Snapshotter.start(started);
+      CapacityPublisher.start(started);
     }
   }
 
