@@ -63,6 +63,11 @@
         <artifactId>mirror-cli</artifactId>
         <version>${project.version}</version>
       </dependency>
+      <dependency>
+        <groupId>io.mirrorctl</groupId>
+        <artifactId>mirror-kubernetes</artifactId>
+        <version>${project.version}</version>
+      </dependency>
     </dependencies>
   </dependencyManagement>
 

@@ -33,7 +33,7 @@ final class PrintedCommand {
 
   /** Commands that the launcher or the main class handles without the command-line parser. */
   private static final ImmutableSet<String> LAUNCHER_COMMANDS =
-      ImmutableSet.of("archive-classes", AttachServiceMain.COMMAND);
+      ImmutableSet.of("archive-classes", "csi-service", AttachServiceMain.COMMAND);
 
   /** Options that the texts identify as belonging to other programs. */
   private static final ImmutableSet<String> FOREIGN_OPTIONS =
@@ -71,6 +71,7 @@ final class PrintedCommand {
           "--reset-env",
           "--retry",
           "--reuid",
+          "--root-dir",
           "--rrega",
           "--runtime",
           "--sector-size",

@@ -35,6 +35,8 @@ class SystemdUnitOrderTest {
   private static final String ANNOUNCE = "mirrorctl-shutdown-announce.service";
   private static final String BEFORE_NODES = "mirrorctl-shutdown-nodes.service";
   private static final String BEFORE_SERVERS = "mirrorctl-shutdown-servers.service";
+  private static final String DRIVER = "mirrorctl-csi.service";
+  private static final String DETACH = "mirrorctl-detach.service";
   private static final Pattern ENTRY =
       Pattern.compile("(?m)^\\s*(?:\\S+ Unit (\\S+):|After: (\\S+))");
 
@@ -75,6 +77,18 @@ class SystemdUnitOrderTest {
   }
 
   @Test
+  void theKubeletStopsBeforeTheDriverAndThatBeforeTheVolumesAreDetached() throws Exception {
+    load("", DRIVER, "kubelet.service");
+
+    assertThat(after.successors("kubelet.service")).contains(DRIVER);
+    assertThat(after.successors(DRIVER))
+        .contains(DETACH)
+        .doesNotContain(NODE, "mirrorctl.target", BEFORE_NODES, "mirrorctl-attachments.service");
+    assertThat(after.successors(DETACH)).contains(BEFORE_NODES);
+    assertThat(Graphs.hasCycle(after)).isFalse();
+  }
+
+  @Test
   void bootDoesNotWaitForUnitsWithoutAStartTimeout() throws Exception {
     load("");
 
@@ -100,7 +114,7 @@ class SystemdUnitOrderTest {
   }
 
   /** Loads the units in systemd's test mode, which starts nothing. */
-  private void load(String fstabEntry) throws Exception {
+  private void load(String fstabEntry, String... moreUnits) throws Exception {
     HostPrerequisites.requirePrograms("systemd-analyze", "setpriv");
     Path units = Files.createDirectory(directory.resolve("units"));
     Files.createDirectory(directory.resolve("early"));
@@ -115,10 +129,11 @@ class SystemdUnitOrderTest {
         units.resolve("zookeeper.service"), service.formatted("After=remote-fs.target"));
     Files.writeString(
         units.resolve("open-iscsi.service"), service.formatted("Before=remote-fs-pre.target"));
+    Files.writeString(units.resolve("kubelet.service"), service.formatted(""));
     Files.writeString(
         units.resolve("multi-user.target"),
-        "[Unit]\nWants=%s %s %s %s remote-fs.target open-iscsi.service\n"
-            .formatted(NODE, DISK, ATTACHMENT, ZOOKEEPER));
+        "[Unit]\nWants=%s %s %s %s %s remote-fs.target open-iscsi.service\n"
+            .formatted(NODE, DISK, ATTACHMENT, ZOOKEEPER, String.join(" ", moreUnits)));
     // Nothing wants the announcement, so this makes systemd load it without starting it.
     Files.writeString(
         units.resolve("open-iscsi.service"),

@@ -51,6 +51,7 @@ class SystemdUnitsTest {
         "mirrorctl-attach@",
         "mirrorctl-check",
         "mirrorctl-check@",
+        "mirrorctl-csi",
         "mirrorctl-monitor",
         "mirrorctl-shutdown",
         "mirrorctl-shutdown-announce",
@@ -135,9 +136,10 @@ class SystemdUnitsTest {
         .containsExactly("shutdown.target");
   }
 
-  @Test
-  void theMountOfAnAttachmentIsVisibleToTheHost() throws IOException {
-    assertThat(settings("mirrorctl-attach@.service").keySet())
+  @ParameterizedTest
+  @ValueSource(strings = {"mirrorctl-attach@", "mirrorctl-csi"})
+  void theMountOfAnAttachmentIsVisibleToTheHost(String unit) throws IOException {
+    assertThat(settings(unit + ".service").keySet())
         .contains("ExecStart", "RuntimeDirectory")
         .noneMatch(key -> key.startsWith("Protect") || key.startsWith("Private"))
         .doesNotContain("ReadOnlyPaths", "TemporaryFileSystem", "MountFlags");

@@ -327,6 +327,7 @@ class UpgradeCommandTest {
 
   @Test
   void servicesRestartInOrderAndOnlyOnce() {
+    services.add("mirrorctl-csi", ServiceKind.CSI_DRIVER, "csi-service run");
     services.add("mirrorctl-monitor", ServiceKind.MONITOR, "monitor");
     Unit shutdown = services.add("mirrorctl-shutdown", ServiceKind.SHUTDOWN, "order-shutdown");
     shutdown.state = "inactive";
@@ -345,6 +346,7 @@ class UpgradeCommandTest {
             "restart mirrorctl@node",
             "reload vol",
             "finish",
+            "restart mirrorctl-csi",
             "restart mirrorctl-monitor");
     assertThat(results("steps")).containsExactlyInAnyOrderElementsOf(planned);
     assertThat(result("attachServiceOutdated").asBoolean()).isTrue();

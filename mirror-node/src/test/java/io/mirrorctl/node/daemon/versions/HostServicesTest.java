@@ -157,6 +157,23 @@ class HostServicesTest {
             tuple(12L, Optional.empty(), "vol"));
   }
 
+  @Test
+  void findsTheCsiDriverDespiteItsOwnClassPath() throws IOException {
+    Path jar = install("program", LATER);
+    Path proc = directory.resolve("proc");
+    describe(proc, "self", 1, jar, "0::/", "status");
+    describe(proc, "10", 1, jar, SLICE + "mirrorctl-csi.service");
+    Files.writeString(
+        proc.resolve("10/cmdline"),
+        "java -cp %s:/lib/* io.mirrorctl.kubernetes.CsiServiceMain csi-service run "
+            .replace(' ', '\0')
+            .formatted(jar));
+
+    assertThat(scan(proc, LATER, true))
+        .extracting(HostService::kind, HostService::runsInstalled)
+        .containsExactly(tuple(ServiceKind.CSI_DRIVER, true));
+  }
+
   private static Optional<BuildIdentity> build(String text) {
     return Optional.of(new BuildIdentity(text));
   }
