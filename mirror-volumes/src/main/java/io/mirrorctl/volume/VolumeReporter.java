@@ -15,6 +15,7 @@ import io.mirrorctl.volume.state.PoolListings;
 import io.mirrorctl.volume.state.RunningVolume;
 import io.mirrorctl.volume.state.VolumeContext;
 import io.mirrorctl.volume.state.VolumeFile;
+import io.mirrorctl.volume.state.VolumeOrigin;
 import io.mirrorctl.volume.state.VolumeRecord;
 import io.mirrorctl.volume.state.VolumeRecord.Reason;
 import io.mirrorctl.volume.state.VolumeRecord.State;
@@ -65,8 +66,10 @@ record VolumeReporter(
 
   private VolumeReport.Volume volume(VolumeRecord record, List<Wait> waits, PoolListings pools) {
     Optional<MirrorArray> array = context.host().running(record.uuid()).map(RunningVolume::array);
+    Optional<String> claim =
+        context.records().origins().getOrDefault(record.uuid(), VolumeOrigin.NONE).claim();
     if (array.isEmpty()) {
-      return new VolumeReport.Volume(record, waits);
+      return new VolumeReport.Volume(record, waits, claim);
     }
     MemberView members = MemberView.of(array.get());
     boolean flawed =
@@ -77,7 +80,8 @@ record VolumeReporter(
         record,
         waits,
         mayRetry ? replacer.awaitingRetry(record, members, pools) : List.of(),
-        flawed);
+        flawed,
+        claim);
   }
 
   private Optional<StrayFile> stray(Trash entry, PoolListings pools) {

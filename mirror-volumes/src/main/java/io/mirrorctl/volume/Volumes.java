@@ -16,6 +16,7 @@ import io.mirrorctl.volume.snapshot.SnapshotScheduler;
 import io.mirrorctl.volume.snapshot.SnapshotSchedules;
 import io.mirrorctl.volume.snapshot.Snapshots;
 import io.mirrorctl.volume.space.CopyAdmission;
+import io.mirrorctl.volume.space.VolumeCapacity;
 import io.mirrorctl.volume.space.VolumeSyncSpace;
 import io.mirrorctl.volume.state.CreatedVolume;
 import io.mirrorctl.volume.state.PoolInventory;
@@ -24,6 +25,7 @@ import io.mirrorctl.volume.state.SnapshotRecords;
 import io.mirrorctl.volume.state.VolumeContext;
 import io.mirrorctl.volume.state.VolumeFile;
 import io.mirrorctl.volume.state.VolumeHost;
+import io.mirrorctl.volume.state.VolumeOrigin;
 import io.mirrorctl.volume.state.VolumeRecord;
 import io.mirrorctl.volume.state.VolumeRecords;
 import io.mirrorctl.volume.state.VolumeReport;
@@ -140,6 +142,24 @@ public final class Volumes implements AutoCloseable {
     return records.latest().named(name);
   }
 
+  /**
+   * Reads the record of a ready volume. If the volume is being created, this method waits for the
+   * outcome, and finishes or discards a create that was interrupted.
+   */
+  public Optional<VolumeRecord> findComplete(String name) throws IOException {
+    return creator.findComplete(name);
+  }
+
+  /** Reads the origin of a volume that {@link #findComplete} has found. */
+  public VolumeOrigin origin(UUID array) throws IOException {
+    return records.readOrigins().getOrDefault(array, VolumeOrigin.NONE);
+  }
+
+  /** Lists the pools, and returns their room for new volumes with a number of copies. */
+  public VolumeCapacity capacity(int members) throws IOException {
+    return VolumeCapacity.measure(context, members);
+  }
+
   public SnapshotSchedules schedules() {
     return schedules;
   }
@@ -180,7 +200,12 @@ public final class Volumes implements AutoCloseable {
    * @return the new size, which is rounded up to a multiple of 4096
    */
   public long grow(String name, long sizeBytes, boolean dryRun) throws IOException {
-    return grower.grow(name, sizeBytes, dryRun);
+    return grower.grow(records.latest().ready(name), sizeBytes, dryRun);
+  }
+
+  /** Works like {@link #grow(String, long, boolean)}, but spares a later volume of that name. */
+  public void grow(VolumeRecord volume, long sizeBytes) throws IOException {
+    long _ = grower.grow(volume, sizeBytes, false);
   }
 
   /**

@@ -8,6 +8,7 @@ import java.io.IOException;
 import java.util.EnumSet;
 import java.util.List;
 import java.util.Set;
+import org.jspecify.annotations.Nullable;
 
 /**
  * Thrown when an operation on an array, or a request to create or assemble an array, was not
@@ -65,6 +66,15 @@ public final class ArrayException extends IOException {
     }
   }
 
+  /** A limit that a request has exceeded. */
+  @Internal
+  public enum Limit {
+    /** The pools lack the space, or there are too many volumes or snapshots. */
+    CAPACITY,
+    /** The array can never have the requested size. */
+    SIZE
+  }
+
   private final Reason reason;
   private final Remedy remedy;
 
@@ -72,6 +82,7 @@ public final class ArrayException extends IOException {
   private int prefixLength;
 
   private ImmutableSet<Option> options = ImmutableSet.of();
+  private @Nullable Limit limit;
 
   private ArrayException(Reason reason, String message, Throwable cause) {
     this(reason, Remedy.UNSPECIFIED, message, cause);
@@ -133,6 +144,7 @@ public final class ArrayException extends IOException {
     var copy = new ArrayException(reason, needed, getMessage(), getCause());
     copy.prefixLength = prefixLength;
     copy.options = options;
+    copy.limit = limit;
     return copy;
   }
 
@@ -142,6 +154,21 @@ public final class ArrayException extends IOException {
     ArrayException copy = withRemedy(remedy);
     copy.options = ImmutableSet.copyOf(offered);
     return copy;
+  }
+
+  /** Returns a copy of this exception that records which limit was exceeded. */
+  @Internal
+  public ArrayException exceeding(Limit exceeded) {
+    ArrayException copy = withRemedy(remedy);
+    copy.limit = exceeded;
+    return copy;
+  }
+
+  /** Returns whether a failure or one of its causes has exceeded a limit. */
+  @Internal
+  public static boolean exceeds(Throwable failure, Limit limit) {
+    return Throwables.getCausalChain(failure).stream()
+        .anyMatch(cause -> cause instanceof ArrayException e && e.limit == limit);
   }
 
   /** Returns the options that a failure and its chain of causes offer. */

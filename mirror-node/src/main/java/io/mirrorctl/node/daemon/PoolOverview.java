@@ -142,6 +142,7 @@ public record PoolOverview(
    * @param obstacle what keeps the volume from starting, or from regaining a copy automatically
    * @param replacing whether a new copy is being rebuilt, or waits for its turn
    * @param flawed whether the in-sync copies have errors, so that a lost one may have better data
+   * @param claim the Kubernetes claim for which the volume was created, as {@code NAMESPACE/NAME}
    */
   @JsonIgnoreProperties(ignoreUnknown = true)
   public record Volume(
@@ -149,9 +150,20 @@ public record PoolOverview(
       List<Member> members,
       Optional<Obstacle> obstacle,
       @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean replacing,
-      @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean flawed) {
+      @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean flawed,
+      @JsonInclude(JsonInclude.Include.NON_ABSENT) Optional<String> claim) {
     public Volume {
       members = List.copyOf(members);
+    }
+
+    /** Creates a volume without a claim. */
+    public Volume(
+        String name,
+        List<Member> members,
+        Optional<Obstacle> obstacle,
+        boolean replacing,
+        boolean flawed) {
+      this(name, members, obstacle, replacing, flawed, Optional.empty());
     }
 
     /** Creates a volume that is not getting a new copy. */

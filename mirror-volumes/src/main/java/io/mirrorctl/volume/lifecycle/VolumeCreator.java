@@ -101,14 +101,29 @@ public final class VolumeCreator {
         }
         created = Optional.of(repeated(request, size, existing.get()));
       } else {
-        var _ = pools.refresh();
-        try (var ownership = records.own(existing.get(), VolumeRecords.COMMAND_TIMEOUT)) {
-          resolve(ownership);
-        }
+        awaitOutcome(existing.get());
       }
       if (created.isPresent()) {
         return created.get();
       }
+    }
+  }
+
+  /** Implements {@link Volumes#findComplete}. */
+  public Optional<VolumeRecord> findComplete(String name) throws IOException {
+    while (true) {
+      Optional<VolumeRecord> existing = records.latest().named(name);
+      if (existing.isEmpty() || existing.get().state() == State.READY) {
+        return existing;
+      }
+      awaitOutcome(existing.get());
+    }
+  }
+
+  private void awaitOutcome(VolumeRecord creating) throws IOException {
+    var _ = pools.refresh();
+    try (var ownership = records.own(creating, VolumeRecords.COMMAND_TIMEOUT)) {
+      resolve(ownership);
     }
   }
 
@@ -193,6 +208,10 @@ public final class VolumeCreator {
                 records.addFills(current, fillsOf(record, content.get()));
               }
               ownership.insert(current, record);
+              // No file exists yet, so a volume that misses this step is discarded.
+              if (request.origin().isPresent()) {
+                records.setOrigin(uuid, request.origin());
+              }
             }
             return Optional.of(record);
           });
@@ -286,8 +305,9 @@ public final class VolumeCreator {
   static void checkLimit(String name, VolumeRecords.View current) throws ArrayException {
     if (current.all().stream().filter(VolumeRecord::exists).count() >= VolumeLimits.MAX_VOLUMES) {
       throw ArrayException.failed(
-          "%s cannot be added, because the limit of %d volumes has been reached; delete a volume first"
-              .formatted(name, VolumeLimits.MAX_VOLUMES));
+              "%s cannot be added, because the limit of %d volumes has been reached; delete a volume first"
+                  .formatted(name, VolumeLimits.MAX_VOLUMES))
+          .exceeding(ArrayException.Limit.CAPACITY);
     }
   }
 

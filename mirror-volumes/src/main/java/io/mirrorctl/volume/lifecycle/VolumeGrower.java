@@ -35,9 +35,8 @@ public final class VolumeGrower {
   }
 
   /** Implements {@link Volumes#grow}. */
-  public long grow(String name, long requestedBytes, boolean dryRun) throws IOException {
+  public long grow(VolumeRecord record, long requestedBytes, boolean dryRun) throws IOException {
     long size = VolumeSizes.checked(requestedBytes);
-    VolumeRecord record = context.records().latest().ready(name);
     if (dryRun) {
       var _ = check(record, size);
       return size;
@@ -113,8 +112,9 @@ public final class VolumeGrower {
           pools.find(file.pool()).flatMap(pool -> placement.lackOfSpace(pool, added));
       if (lack.isPresent()) {
         throw ArrayException.failed(
-            "%s cannot grow to %s, because %s; choose a smaller --size, or free space in that pool"
-                .formatted(record.name(), ByteSize.format(size), lack.get()));
+                "%s cannot grow to %s, because %s; choose a smaller --size, or free space in that pool"
+                    .formatted(record.name(), ByteSize.format(size), lack.get()))
+            .exceeding(ArrayException.Limit.CAPACITY);
       }
     }
     return files;

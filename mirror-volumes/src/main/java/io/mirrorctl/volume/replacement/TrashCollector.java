@@ -245,6 +245,7 @@ public final class TrashCollector {
       boolean isUnchanged = current.find(record.uuid()).equals(Optional.of(record));
       if (isUnchanged) {
         records.setSchedule(record.uuid(), Optional.empty());
+        records.setOrigin(record.uuid(), Optional.empty());
         records.updateDepartures(record.uuid(), _ -> Departures.NONE);
         records.writeRollback(record.uuid(), Optional.empty());
       }

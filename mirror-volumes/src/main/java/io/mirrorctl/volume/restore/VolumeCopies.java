@@ -200,7 +200,9 @@ public final class VolumeCopies {
         request.members(),
         sectorBytes,
         request.pools(),
-        request.coherent());
+        request.coherent(),
+        request.preferredHost(),
+        request.origin());
   }
 
   private void fillClone(
@@ -346,8 +348,9 @@ public final class VolumeCopies {
         Optional<String> refusal = meter.refusal(data.remaining(), record.sizeBytes(), () -> {});
         if (refusal.isPresent()) {
           throw ArrayException.failed(
-              "%s was not created, because %s; free space in that pool, or choose other pools"
-                  .formatted(record.name(), refusal.get()));
+                  "%s was not created, because %s; free space in that pool, or choose other pools"
+                      .formatted(record.name(), refusal.get()))
+              .exceeding(ArrayException.Limit.CAPACITY);
         }
       }
       sink.accept(offset, data);

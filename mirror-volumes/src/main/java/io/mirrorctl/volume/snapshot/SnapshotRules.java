@@ -45,8 +45,9 @@ public final class SnapshotRules {
     if (all.stream().filter(one -> one.record().state() != State.DELETED).count()
         >= VolumeLimits.MAX_SNAPSHOTS) {
       throw ArrayException.failed(
-          "%s cannot be taken, because the limit of %d snapshots has been reached; delete a snapshot first"
-              .formatted(id.label(), VolumeLimits.MAX_SNAPSHOTS));
+              "%s cannot be taken, because the limit of %d snapshots has been reached; delete a snapshot first"
+                  .formatted(id.label(), VolumeLimits.MAX_SNAPSHOTS))
+          .exceeding(ArrayException.Limit.CAPACITY);
     }
   }
 

@@ -95,6 +95,11 @@ public final class Snapshots {
         .create(volume, name, dryRun);
   }
 
+  /** Works like {@link #create}, but refuses a later volume of the same name. */
+  public SnapshotInfo createOf(VolumeRecord volume, String name) throws IOException {
+    return automatic(volume.uuid(), context.env()::randomUuid).create(volume.name(), name, false);
+  }
+
   /** Works like {@link #create} for the schedule of an array, and marks the snapshot as its own. */
   SnapshotInfo createScheduled(UUID array, String volume, String name) throws IOException {
     return automatic(array, () -> SnapshotId.newScheduledUuid(context.env().random()))

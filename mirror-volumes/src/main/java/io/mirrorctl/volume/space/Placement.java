@@ -1,5 +1,9 @@
 package io.mirrorctl.volume.space;
 
+import static java.util.stream.Collectors.groupingBy;
+import static java.util.stream.Collectors.mapping;
+import static java.util.stream.Collectors.toList;
+
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.env.ByteSize;
 import io.mirrorctl.core.pool.PoolStatus;
@@ -13,6 +17,7 @@ import io.mirrorctl.volume.state.VolumeRecords;
 import io.mirrorctl.volume.state.VolumeReport.PoolState;
 import io.mirrorctl.volume.state.VolumeRequest;
 import java.util.ArrayList;
+import java.util.Collection;
 import java.util.Collections;
 import java.util.Comparator;
 import java.util.LinkedHashMap;
@@ -51,7 +56,7 @@ public record Placement(PoolListings pools, VolumeRecords.View records, boolean 
   /**
    * Chooses the pools of a new volume.
    *
-   * @param preferred the pools to try first
+   * @param preferred the pools to try first, even before those of the request's preferred host
    * @param minMembers the number of pools that suffices if there are too few for the request
    */
   public List<PoolState> forNewVolume(
@@ -67,6 +72,9 @@ public record Placement(PoolListings pools, VolumeRecords.View records, boolean 
     }
     List<String> obstacles = new ArrayList<>();
     List<PoolState> candidates = new ArrayList<>(byFreeSpace());
+    candidates.sort(
+        Comparator.comparing(
+            pool -> !request.preferredHost().equals(Optional.of(pool.pool().host()))));
     candidates.sort(Comparator.comparing(pool -> !preferred.contains(pool.pool().uuid())));
     for (PoolState pool : candidates) {
       if (chosen.size() < request.members()) {
@@ -81,21 +89,34 @@ public record Placement(PoolListings pools, VolumeRecords.View records, boolean 
     return chosen;
   }
 
+  /** Returns the unpromised space of each pool that accepts new files, by host. */
+  public Collection<List<Long>> freeBytesByHost() {
+    return pools.all().stream()
+        .filter(pool -> obstacle(pool, new Need(0, 0, _ -> Optional.empty())).isEmpty())
+        .collect(groupingBy(pool -> pool.pool().host(), mapping(this::freeBytes, toList())))
+        .values();
+  }
+
   private ArrayException tooFewPools(String name, int needed, int found, List<String> obstacles) {
     if (pools.all().isEmpty()) {
       return ArrayException.failed(
-          "%s cannot be placed, because there are no pools; add one with mirrorctl setup --pool DISK, or name the disks of the array"
-              .formatted(name));
+              "%s cannot be placed, because there are no pools; add one with mirrorctl setup --pool DISK, or name the disks of the array"
+                  .formatted(name))
+          .exceeding(ArrayException.Limit.CAPACITY);
     }
     return ArrayException.failed(
-        "%s needs %s, but %s%s; add a pool with mirrorctl setup --pool DISK, free space in one, or choose a smaller --size or fewer --members"
-            .formatted(
-                name,
-                needed == 1
-                    ? "a pool"
-                    : "%d pools on different %s".formatted(needed, clustered ? "hosts" : "disks"),
-                found == 0 ? "none can take a copy" : "only %d can take a copy".formatted(found),
-                obstacles.isEmpty() ? "" : ": " + String.join(", and ", obstacles)));
+            "%s needs %s, but %s%s; add a pool with mirrorctl setup --pool DISK, free space in one, or choose a smaller --size or fewer --members"
+                .formatted(
+                    name,
+                    needed == 1
+                        ? "a pool"
+                        : "%d pools on different %s"
+                            .formatted(needed, clustered ? "hosts" : "disks"),
+                    found == 0
+                        ? "none can take a copy"
+                        : "only %d can take a copy".formatted(found),
+                    obstacles.isEmpty() ? "" : ": " + String.join(", and ", obstacles)))
+        .exceeding(ArrayException.Limit.CAPACITY);
   }
 
   /** Returns a pool that an operator has chosen. It may share a host or disk with other copies. */

@@ -118,6 +118,7 @@ public final class VolumeRecords {
 
   private volatile View cached = new View(Map.of());
   private volatile Map<UUID, ScheduleRecord> schedules = Map.of();
+  private volatile Map<UUID, VolumeOrigin> origins = Map.of();
   private volatile Replication replication = Replication.NONE;
   private volatile Set<UUID> drainedPools = Set.of();
   private volatile Fills fills = Fills.NONE;
@@ -158,6 +159,7 @@ public final class VolumeRecords {
       long incarnation = host.incarnation();
       if (count != loadedChanges || incarnation != loadedIncarnation) {
         schedules = store.readSchedules();
+        origins = store.readOrigins();
         replication = store.readReplication();
         cached = new View(store.readAll());
         loadedChanges = count;
@@ -295,6 +297,24 @@ public final class VolumeRecords {
   public void setSchedule(UUID array, Optional<ScheduleRecord> schedule) throws IOException {
     try {
       store.setSchedule(array, schedule);
+    } finally {
+      invalidate();
+    }
+  }
+
+  /** Returns the origins as {@link #current} has last read them. */
+  public Map<UUID, VolumeOrigin> origins() {
+    return origins;
+  }
+
+  public Map<UUID, VolumeOrigin> readOrigins() throws IOException {
+    return store.readOrigins();
+  }
+
+  /** Stores or removes the origin of a volume. The caller holds the lock. */
+  public void setOrigin(UUID array, Optional<VolumeOrigin> origin) throws IOException {
+    try {
+      store.setOrigin(array, origin);
     } finally {
       invalidate();
     }

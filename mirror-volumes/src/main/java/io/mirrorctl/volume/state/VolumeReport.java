@@ -41,12 +41,17 @@ public record VolumeReport(
    *
    * @param awaitingRetry the files that are about to be tried again after I/O errors
    * @param flawed whether the in-sync copies have errors, so that a lost one may have better data
+   * @param claim see {@link VolumeOrigin#claim}
    */
   public record Volume(
-      VolumeRecord record, List<Wait> waits, List<VolumeFile> awaitingRetry, boolean flawed) {
+      VolumeRecord record,
+      List<Wait> waits,
+      List<VolumeFile> awaitingRetry,
+      boolean flawed,
+      Optional<String> claim) {
     /** Creates a volume without known errors. */
-    public Volume(VolumeRecord record, List<Wait> waits) {
-      this(record, waits, List.of(), false);
+    public Volume(VolumeRecord record, List<Wait> waits, Optional<String> claim) {
+      this(record, waits, List.of(), false, claim);
     }
   }
 

@@ -1,6 +1,7 @@
 package io.mirrorctl.volume.state;
 
 import java.util.List;
+import java.util.Optional;
 
 /**
  * A request to create a volume.
@@ -10,6 +11,8 @@ import java.util.List;
  * @param sectorBytes 512 or 4096, or 0 for the smallest size that the chosen pools allow
  * @param pools the pool of each copy as {@code HOST:POOL}, or empty to choose them automatically
  * @param coherent whether the requests of different nodes are serialized
+ * @param preferredHost a host that gets a copy if it has room
+ * @param origin what is stored with a new volume
  */
 public record VolumeRequest(
     String name,
@@ -17,10 +20,24 @@ public record VolumeRequest(
     int members,
     int sectorBytes,
     List<String> pools,
-    boolean coherent) {
+    boolean coherent,
+    Optional<String> preferredHost,
+    Optional<VolumeOrigin> origin) {
   public VolumeRequest {
     pools = List.copyOf(pools);
     members = pools.isEmpty() ? members : pools.size();
+  }
+
+  /** Creates an operator's request, which has neither a preferred host nor an origin. */
+  public VolumeRequest(
+      String name,
+      long sizeBytes,
+      int members,
+      int sectorBytes,
+      List<String> pools,
+      boolean coherent) {
+    this(
+        name, sizeBytes, members, sectorBytes, pools, coherent, Optional.empty(), Optional.empty());
   }
 
   /** Returns the request for a volume with two copies in automatically chosen pools. */

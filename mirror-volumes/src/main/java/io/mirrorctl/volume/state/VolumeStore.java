@@ -54,6 +54,12 @@ public interface VolumeStore {
   /** Replaces or removes a schedule, even an unreadable one. The caller holds the lock. */
   void setSchedule(UUID array, Optional<ScheduleRecord> schedule) throws IOException;
 
+  /** Returns the readable origins, by the UUIDs of their volumes. */
+  Map<UUID, VolumeOrigin> readOrigins() throws IOException;
+
+  /** Stores or removes the origin of a volume. The caller holds the lock. */
+  void setOrigin(UUID array, Optional<VolumeOrigin> origin) throws IOException;
+
   /** Returns the departures of a volume's files. An unreadable record lists none. */
   Departures readDepartures(UUID array) throws IOException;
 

@@ -57,6 +57,7 @@ public final class ArrayCommands {
       PoolOverview pools = node().call(new NodeRequest.Pools());
       if (pools.volume(name).isPresent()) {
         report
+            .addAll(PoolStatusFormatter.claim(name, pools))
             .addAll(SnapshotFormatter.summary(pools.snapshotsOf(name), console))
             .addAll(SnapshotFormatter.schedules(pools.scheduleOf(name).stream().toList()));
       }

@@ -33,8 +33,21 @@ final class PoolStatusFormatter {
   static String suffix(String array, PoolOverview overview) {
     return overview
         .volume(array)
-        .map(volume -> "  in " + String.join(", ", volume.pools()))
+        .map(volume ->
+            "  in "
+                + String.join(", ", volume.pools())
+                + volume.claim().map("  claim "::concat).orElse(""))
         .orElse("");
+  }
+
+  /** Returns the field with a volume's Kubernetes claim, or nothing if it has none. */
+  static CommandOutputReport claim(String array, PoolOverview overview) {
+    CommandOutputReport.Builder report = CommandOutputReport.builder();
+    overview
+        .volume(array)
+        .flatMap(PoolOverview.Volume::claim)
+        .ifPresent(claim -> report.field("claim", "Claim", claim));
+    return report.build();
   }
 
   private static void addTable(

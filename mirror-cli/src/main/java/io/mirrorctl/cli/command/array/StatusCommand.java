@@ -313,6 +313,7 @@ public final class StatusCommand extends NodeSubcommand {
             .data("inSync", array.inSync())
             .data("map", array.map())
             .data("pools", pools.volume(array.name()).map(PoolOverview.Volume::pools))
+            .addAll(PoolStatusFormatter.claim(array.name(), pools))
             .items("slots", array.slots().stream().map(ArrayStatusFormatter::slot).toList());
     report.group("sync", array.sync().map(ArrayStatusFormatter::syncData));
     array.namesake().ifPresent(notice -> report.data("namesake", notice));

@@ -23,6 +23,7 @@ import io.mirrorctl.node.daemon.SnapshotChange;
 import io.mirrorctl.node.daemon.SyncState;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.VolumeCopy;
+import io.mirrorctl.node.daemon.VolumeProvisioning;
 import io.mirrorctl.node.daemon.VolumeReplication;
 import io.mirrorctl.node.daemon.VolumeRollback;
 import io.mirrorctl.node.daemon.arrays.ArrayScanCommand;
@@ -47,6 +48,7 @@ import io.mirrorctl.node.daemon.nbd.SnapshotExports;
 import io.mirrorctl.node.daemon.traffic.TrafficMonitor;
 import io.mirrorctl.node.daemon.volumes.CopyCommands;
 import io.mirrorctl.node.daemon.volumes.NodeVolumes;
+import io.mirrorctl.node.daemon.volumes.ProvisioningCommands;
 import io.mirrorctl.node.daemon.volumes.ReplicaCommands;
 import io.mirrorctl.node.daemon.volumes.RollbackCommands;
 import io.mirrorctl.node.daemon.volumes.SnapshotCommands;
@@ -92,6 +94,7 @@ public final class NodeRequestDispatcher {
   private final CopyCommands copies;
   private final RollbackCommands rollbacks;
   private final ReplicaCommands replicas;
+  private final ProvisioningCommands provisioning;
   private final VolumeRequestFilter volumeRules;
   private final NodeAddressRegistry addressRegistry;
   private final ClientRegistry clients;
@@ -138,6 +141,7 @@ public final class NodeRequestDispatcher {
     this.rollbacks = volumes.rollbackCommands(config.name(), events);
     this.replicas = volumes.replicaCommands(clients, config.name(), events);
     this.copies = new CopyCommands(volumeCommands, snapshotExports, config.name(), env);
+    this.provisioning = volumes.provisioningCommands(copies, replicas);
     this.volumeRules = volumes.filter();
     this.addressRegistry = addressRegistry;
     this.management = new ArrayManagementCommands(slots, arrays, iscsi, peerDiskLocator, env);
@@ -169,6 +173,7 @@ public final class NodeRequestDispatcher {
         }
         yield result;
       }
+      case VolumeProvisioning<?> r -> provisioning.execute(r, listener);
       case SnapshotChange<?> r -> snapshots.execute(r);
       case NodeRequest.Snapshots _ -> snapshots.list();
       case NodeRequest.Schedules _ -> snapshots.schedules();

@@ -10,6 +10,7 @@ import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ControlSocketJsonSettings;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.ProvisioningRefusal;
 import java.io.EOFException;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -79,6 +80,8 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
       reply = new NodeReply.Done(ControlSocketJsonSettings.MAPPER.valueToTree(response));
     } catch (JacksonException e) {
       reply = new NodeReply.Failed(badRequest(e), ExitCode.USAGE.code());
+    } catch (ProvisioningRefusal e) {
+      reply = new NodeReply.Refused(CommandFailure.of(e).text(), e.reason());
     } catch (ClientDisconnectedException e) {
       throw e;
     } catch (InterruptedException e) {

@@ -9,6 +9,7 @@ import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.ControlSocketJsonSettings;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.ProvisioningRefusal;
 import java.io.EOFException;
 import java.io.IOException;
 import java.net.SocketException;
@@ -173,6 +174,10 @@ public final class NodeClient {
           case NodeReply.Failed failed -> {
             observer.onReply(nodeRequest, false);
             throw toException(nodeRequest, failed);
+          }
+          case NodeReply.Refused refused -> {
+            observer.onReply(nodeRequest, false);
+            throw new ProvisioningRefusal(refused.reason(), refused.message());
           }
         }
       }

@@ -2,6 +2,8 @@ package io.mirrorctl.node.daemon.control;
 
 import com.fasterxml.jackson.annotation.JsonTypeInfo;
 import com.fasterxml.jackson.annotation.JsonTypeName;
+import io.mirrorctl.node.daemon.ProvisioningRefusal;
+import io.mirrorctl.node.daemon.VolumeProvisioning;
 import tools.jackson.databind.JsonNode;
 
 /**
@@ -27,4 +29,11 @@ sealed interface NodeReply {
    */
   @JsonTypeName("failed")
   record Failed(String message, int exit) implements NodeReply {}
+
+  /**
+   * The refusal of a {@link VolumeProvisioning} request. Clients of release 0.6 send no such
+   * request, and would not understand this reply.
+   */
+  @JsonTypeName("refused")
+  record Refused(String message, ProvisioningRefusal.Reason reason) implements NodeReply {}
 }

@@ -71,7 +71,8 @@ record PoolOverviewBuilder(VolumeReport report) {
             .anyMatch(kind ->
                 kind == VolumeReport.WaitKind.REBUILDING
                     || kind == VolumeReport.WaitKind.REPLACEMENT_QUEUED),
-        volume.flawed());
+        volume.flawed(),
+        volume.claim());
   }
 
   /** Returns a member, unless its pool has been removed. */

@@ -12,6 +12,7 @@ import io.mirrorctl.volume.state.RollbackRecord;
 import io.mirrorctl.volume.state.ScheduleRecord;
 import io.mirrorctl.volume.state.SnapshotStore;
 import io.mirrorctl.volume.state.SourceRecord;
+import io.mirrorctl.volume.state.VolumeOrigin;
 import io.mirrorctl.volume.state.VolumeRecord;
 import io.mirrorctl.volume.state.VolumeStore;
 import java.io.Closeable;
@@ -44,6 +45,7 @@ public final class VolumeRecordStore implements VolumeStore {
   private static final int VERSION = 2;
   private static final String SETTINGS = "volumes";
   private static final String SCHEDULE = "schedule-";
+  private static final String ORIGIN = "origin-";
   private static final String DRAINED = "drained";
   private static final String DEPARTURES = "departures-";
   private static final String ROLLBACK = "rollback-";
@@ -268,7 +270,24 @@ public final class VolumeRecordStore implements VolumeStore {
 
   @Override
   public Map<UUID, ScheduleRecord> readSchedules() throws IOException {
-    Map<UUID, ScheduleRecord> all = new TreeMap<>();
+    return readByVolume(
+        SCHEDULE, ScheduleRecord.class, "repeat mirrorctl snapshot VOLUME --keep POLICY");
+  }
+
+  @Override
+  public Map<UUID, VolumeOrigin> readOrigins() throws IOException {
+    return readByVolume(ORIGIN, VolumeOrigin.class, "mirrorctl status omits the volume's claim");
+  }
+
+  @Override
+  public void setOrigin(UUID array, Optional<VolumeOrigin> origin) throws IOException {
+    bound(settings).change(ORIGIN + array, _ -> origin.map(VersionedJsonCodec::encode));
+  }
+
+  /** Returns the readable records whose keys consist of a prefix and a volume's UUID. */
+  private <T extends Record> Map<UUID, T> readByVolume(String prefix, Class<T> type, String advice)
+      throws IOException {
+    Map<UUID, T> all = new TreeMap<>();
     if (settings.isEmpty()) {
       return all;
     }
@@ -276,18 +295,19 @@ public final class VolumeRecordStore implements VolumeStore {
         .readAll()
         .forEach((key, text) -> {
           try {
-            if (key.startsWith(SCHEDULE)) {
+            if (key.startsWith(prefix)) {
               all.put(
-                  UUID.fromString(key.substring(SCHEDULE.length())),
-                  VersionedJsonCodec.decode(text, ScheduleRecord.class));
+                  UUID.fromString(key.substring(prefix.length())),
+                  VersionedJsonCodec.decode(text, type));
             }
           } catch (IOException | IllegalArgumentException e) {
             if (reported.add(SETTINGS + "/" + key)) {
               LOG.log(
                   Level.WARNING,
-                  "cannot read the record {0}: {1}; repeat mirrorctl snapshot VOLUME --keep POLICY",
+                  "cannot read the record {0}: {1}; {2}",
                   key,
-                  e.getMessage());
+                  e.getMessage(),
+                  advice);
             }
           }
         });

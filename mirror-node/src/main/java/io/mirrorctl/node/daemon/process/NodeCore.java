@@ -160,13 +160,7 @@ public final class NodeCore implements Closeable {
             env);
     arrays.addFrontEnd(nbd);
     arrays.addFrontEnd(iscsi);
-    var users =
-        new VolumeUsers(
-            config.name(),
-            arrays,
-            nbd.exports(),
-            iscsi,
-            uuid -> failover.orElseThrow().admission(uuid));
+    var users = new VolumeUsers(config.name(), arrays, nbd.exports(), iscsi, failover);
     this.volumes =
         new NodeVolumes(
             config,

@@ -92,6 +92,15 @@ public final class CopyCommands {
         requestOf(request.volume()), sourceOf(request.snapshot()), progressOf(client, env), dryRun);
   }
 
+  /** Clones a snapshot, without waiting for the volume to start. */
+  CreatedVolume restore(VolumeRequest request, SnapshotName snapshot, ControlServer.Listener client)
+      throws IOException {
+    VolumeCopies.Cloned clone =
+        copies.cloneSnapshot(request, sourceOf(snapshot), progressOf(client, env), false);
+    var _ = report(snapshot, clone.faults());
+    return clone.volume();
+  }
+
   static VolumeCopies.Progress progressOf(ControlServer.Listener client, Env env) {
     return new VolumeCopies.Progress() {
       private long dueMillis = env.millis();

@@ -189,6 +189,12 @@ public final class NodeVolumes implements Closeable {
         events);
   }
 
+  /** Returns the handler of the requests of the CSI driver. */
+  public ProvisioningCommands provisioningCommands(CopyCommands copies, ReplicaCommands replicas) {
+    return new ProvisioningCommands(
+        volumes, commands(), copies, snapshotCommands(), replicas, deleter(), starter(), users);
+  }
+
   /** Returns the service for replicas, which prefers the snapshots' copies on the given host. */
   public ReplicaService replicaService(String localHost) {
     return (array, request, batches) ->

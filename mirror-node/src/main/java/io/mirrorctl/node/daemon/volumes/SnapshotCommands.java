@@ -14,6 +14,7 @@ import io.mirrorctl.volume.snapshot.Snapshots;
 import io.mirrorctl.volume.state.SnapshotInfo;
 import io.mirrorctl.volume.state.SnapshotPolicy;
 import io.mirrorctl.volume.state.SnapshotRecord;
+import io.mirrorctl.volume.state.VolumeRecord;
 import io.mirrorctl.volume.state.WorkState;
 import java.io.IOException;
 import java.util.List;
@@ -131,16 +132,31 @@ public final class SnapshotCommands {
 
   private SnapshotDetail create(SnapshotChange.Create request)
       throws IOException, InterruptedException {
+    return new SnapshotDetails(pools)
+        .of(withEvents(request.array(), request.name(), () -> take(request, false)));
+  }
 
+  /** Takes a snapshot of exactly this volume, even if another one has taken its name since. */
+  SnapshotInfo create(VolumeRecord volume, String name) throws IOException, InterruptedException {
+    var _ = starter.awaitRunning(volume);
+    return withEvents(volume.name(), name, () -> snapshots.createOf(volume, name));
+  }
+
+  private interface Attempt {
+    SnapshotInfo run() throws IOException, InterruptedException;
+  }
+
+  private SnapshotInfo withEvents(String volume, String name, Attempt attempt)
+      throws IOException, InterruptedException {
     SnapshotInfo taken;
     try {
-      taken = take(request, false);
+      taken = attempt.run();
     } catch (IOException e) {
-      events.onFailed(request.array(), request.name(), e);
+      events.onFailed(volume, name, e);
       throw e;
     }
     events.onTaken(taken);
-    return new SnapshotDetails(pools).of(taken);
+    return taken;
   }
 
   private void checkIsVolume(String array) throws ArrayException {
@@ -159,7 +175,7 @@ public final class SnapshotCommands {
     return snapshots.create(request.array(), request.name(), dryRun);
   }
 
-  private SnapshotChange.Deleted delete(SnapshotChange.Delete request) throws IOException {
+  SnapshotChange.Deleted delete(SnapshotChange.Delete request) throws IOException {
     SnapshotRecord record = snapshots.delete(request.array(), request.name(), false).record();
     events.onDeleted(record);
     return new SnapshotChange.Deleted(

@@ -31,7 +31,12 @@ record VolumeDeletion(
   static final Duration REMOVAL_TIMEOUT = Duration.ofSeconds(20);
 
   VolumeChange.Deleted run(String name) throws IOException, InterruptedException {
-    VolumeRecord volume = find(name);
+    return run(find(name));
+  }
+
+  /** Deletes exactly this volume, even if another one has taken its name since. */
+  VolumeChange.Deleted run(VolumeRecord volume) throws IOException, InterruptedException {
+    String name = volume.name();
     volumes.snapshots().awaitIdle(volume.uuid());
     // The other nodes admit clients again when this incarnation ends, so a later one must not
     // continue the command.

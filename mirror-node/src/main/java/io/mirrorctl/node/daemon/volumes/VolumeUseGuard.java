@@ -103,8 +103,7 @@ final class VolumeUseGuard {
   private Closeable ask(
       String volume, UUID uuid, Purpose purpose, Optional<String> detaching, boolean bars)
       throws IOException, InterruptedException {
-    Optional<ClusterNode> node =
-        membership.isPresent() ? Optional.of(membership.get().node()) : Optional.empty();
+    Optional<ClusterNode> node = clusterNode();
     Request request =
         node.map(self -> requests(self).newRequest(volume, uuid, purpose, bars))
             .orElseGet(() -> new Request(env.randomUuid().toString(), volume, uuid, purpose, bars));
@@ -136,6 +135,10 @@ final class VolumeUseGuard {
     }
   }
 
+  private Optional<ClusterNode> clusterNode() throws IOException {
+    return membership.isPresent() ? Optional.of(membership.get().node()) : Optional.empty();
+  }
+
   private void release(Request request) {
     own.remove(request);
     refreshQuietly();
@@ -161,7 +164,7 @@ final class VolumeUseGuard {
   private String objectionTo(Request request) throws IOException {
     Optional<String> user =
         switch (request.purpose()) {
-          case DELETION -> users.find(request.volume(), request.uuid());
+          case DELETION -> users.find(request.volume(), request.uuid(), clusterNode());
           case ROLLBACK, DEMOTION ->
               users.findConnected(request.volume(), request.uuid(), request.bars());
         };

@@ -7,12 +7,15 @@ import io.mirrorctl.cluster.ClusterNode;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock.Claim;
-import io.mirrorctl.nbd.failover.FailoverAdmission;
 import io.mirrorctl.nbd.failover.FailoverRecord;
+import io.mirrorctl.nbd.failover.FailoverReply;
+import io.mirrorctl.nbd.failover.FailoverRequest;
+import io.mirrorctl.nbd.failover.FailoverView;
 import io.mirrorctl.nbd.server.NbdExports;
 import io.mirrorctl.node.daemon.arrays.ClusterWideAttachmentLock;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
 import io.mirrorctl.node.daemon.arrays.RunningArrayRegistry;
+import io.mirrorctl.node.daemon.failover.NodeFailover;
 import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.targets.ClusterTargetStore;
 import io.mirrorctl.node.targets.TargetRegistry;
@@ -23,7 +26,6 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.atomic.AtomicBoolean;
-import java.util.function.Function;
 
 /**
  * The users of the volumes, as far as one node knows them. A volume that is <em>barred</em> gets no
@@ -78,7 +80,7 @@ public final class VolumeUsers {
   private final RunningArrayRegistry arrays;
   private final NbdExports exports;
   private final IscsiFrontEnd iscsi;
-  private final Function<UUID, FailoverAdmission> failover;
+  private final Optional<NodeFailover> failover;
 
   @GuardedBy("this")
   private final Multiset<Entry> entries = HashMultiset.create();
@@ -89,14 +91,14 @@ public final class VolumeUsers {
   /**
    * Creates an instance.
    *
-   * @param failover returns the access to the failover record of a shared array
+   * @param failover the access to the failover records, if the node is in a cluster
    */
   public VolumeUsers(
       String node,
       RunningArrayRegistry arrays,
       NbdExports exports,
       IscsiFrontEnd iscsi,
-      Function<UUID, FailoverAdmission> failover) {
+      Optional<NodeFailover> failover) {
     this.node = node;
     this.arrays = arrays;
     this.exports = exports;
@@ -144,7 +146,8 @@ public final class VolumeUsers {
   }
 
   /** Returns how a volume is in use, with advice, as a clause that follows its name. */
-  Optional<String> find(String volume, UUID uuid) throws IOException {
+  Optional<String> find(String volume, UUID uuid, Optional<ClusterNode> cluster)
+      throws IOException {
     // A mapping that ends after this check has been recorded by the time of the next one.
     if (has(volume, Use.MAPPING)) {
       return Optional.of("node %s is mapping it as a LUN; unmap it afterwards".formatted(node));
@@ -159,14 +162,62 @@ public final class VolumeUsers {
     if (running.filter(other -> !other.uuid().equals(uuid)).isPresent()) {
       return Optional.empty();
     }
-    List<String> hosts =
-        running.filter(RunningArray::isShared).isPresent() ? failoverHosts(uuid) : List.of();
+    FailoverRecord record =
+        running.filter(RunningArray::isShared).isPresent()
+            ? readFailover(uuid)
+            : FailoverRecord.NONE;
+    List<String> hosts = hostsOf(record);
+    if (!hosts.isEmpty() && record.servesPods()) {
+      return Optional.of(
+          "a pod on %2$s uses it; first delete that pod; for a host that is lost, run mirrorctl failover %1$s --forget HOST"
+              .formatted(volume, String.join(", ", hosts)));
+    }
     if (!hosts.isEmpty()) {
       return Optional.of(
           "it is attached with --failover; on %2$s, first run mirrorctl detach %1$s --forget; for a host that is lost, run mirrorctl failover %1$s --forget HOST"
               .formatted(volume, String.join(", ", hosts)));
     }
-    return findClient(volume);
+    return record.servesPods() && isAbandoned(readClaim(uuid, cluster), record)
+        ? findOpenDevice(volume)
+        : findClient(volume);
+  }
+
+  /** Returns whether a claim was left by the host of a pod, which has since been withdrawn. */
+  private static boolean isAbandoned(Claim claim, FailoverRecord record) {
+    return claim.holder().usesFailover() && record.servesPods() && !record.inUse();
+  }
+
+  /**
+   * Withdraws the silent hosts of a volume that pods have used, unless its lease is still held. A
+   * host that returns enrolls again.
+   */
+  void withdrawSilentPodHosts(UUID array) throws IOException {
+    if (failover.isEmpty()) {
+      return;
+    }
+    FailoverView view = send(new FailoverRequest.Read(array));
+    FailoverRecord record = view.record();
+    Optional<String> holder = record.holder().map(FailoverRecord.Holder::host);
+    if (!record.servesPods() || (holder.isPresent() && !view.holderSilent())) {
+      return;
+    }
+    for (FailoverRecord.Candidate host : record.candidates()) {
+      if (host.state() == FailoverRecord.State.OFFLINE || holder.equals(Optional.of(host.host()))) {
+        var _ = send(new FailoverRequest.Withdraw(array, host.host()));
+      }
+    }
+  }
+
+  private FailoverView send(FailoverRequest request) throws IOException {
+    List<FailoverReply> replies =
+        Await.response(
+            failover.orElseThrow().execute(List.of(request)), "withdrawing silent hosts");
+    return switch (replies.getFirst()) {
+      case FailoverReply.Accepted accepted -> accepted.view();
+      case FailoverReply.Refused refused ->
+          throw new IOException(
+              "cannot withdraw the silent hosts: %s; try again".formatted(refused.message()));
+    };
   }
 
   /**
@@ -176,10 +227,11 @@ public final class VolumeUsers {
   Optional<String> findReservation(String volume, UUID uuid, Optional<ClusterNode> cluster)
       throws IOException {
     Claim claim = readClaim(uuid, cluster);
+    FailoverRecord record = cluster.isPresent() ? readFailover(uuid) : FailoverRecord.NONE;
     List<String> hosts =
-        claim.hasActiveHolder()
+        claim.hasActiveHolder() && !isAbandoned(claim, record)
             ? List.of(claim.holder().name())
-            : cluster.isPresent() ? failoverHosts(uuid) : List.of();
+            : hostsOf(record);
     // Hosts can withdraw only from a running array, so one that cannot start needs another way.
     return hosts.isEmpty()
         ? Optional.empty()
@@ -265,15 +317,13 @@ public final class VolumeUsers {
   }
 
   private FailoverRecord readFailover(UUID array) throws IOException {
-    return Await.response(failover.apply(array).confirm(), "reading the failover record")
+    return Await.response(
+            failover.orElseThrow().admission(array).confirm(), "reading the failover record")
         .orElse(FailoverRecord.NONE);
   }
 
-  private List<String> failoverHosts(UUID array) throws IOException {
-    return readFailover(array).hosts().stream()
-        .filter(host -> host.state() != FailoverRecord.State.WITHDRAWN)
-        .map(FailoverRecord.Candidate::host)
-        .toList();
+  private static List<String> hostsOf(FailoverRecord record) {
+    return record.candidates().stream().map(FailoverRecord.Candidate::host).toList();
   }
 
   private Optional<String> findClient(String volume) throws IOException {

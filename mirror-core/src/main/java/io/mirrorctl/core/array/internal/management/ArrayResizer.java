@@ -208,8 +208,9 @@ public final class ArrayResizer {
     } catch (ArrayException e) {
       // The usual advice is to change the bitmap, which a volume does not allow.
       throw ArrayException.failed(
-          "%s cannot grow that far, because its bitmap would not fit; choose a smaller --size, or create a larger volume and copy the data to it"
-              .formatted(access.name()));
+              "%s cannot grow that far, because its bitmap would not fit; choose a smaller --size, or create a larger volume and copy the data to it"
+                  .formatted(access.name()))
+          .exceeding(ArrayException.Limit.SIZE);
     }
     cluster.checkSize(sectors);
   }
