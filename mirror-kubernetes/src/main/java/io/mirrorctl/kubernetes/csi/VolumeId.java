@@ -13,7 +13,7 @@ import java.util.regex.Pattern;
  */
 public record VolumeId(String name, UUID uuid) {
   private static final Pattern FORM =
-      Pattern.compile("(\\w[\\w.-]{0,31})/([-:\\p{XDigit}]{32,36})");
+      Pattern.compile("(\\p{Alnum}[\\w.-]{0,31})/([-:\\p{XDigit}]{32,36})");
 
   /**
    * Parses an ID, whose UUID may also be written as {@code mirrorctl detail} prints it.
