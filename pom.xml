@@ -511,6 +511,8 @@
               <doclint>all,-missing</doclint>
               <failOnWarnings>true</failOnWarnings>
               <quiet>true</quiet>
+              <!-- These classes are generated. -->
+              <excludePackageNames>io.mirrorctl.kubernetes.proto</excludePackageNames>
               <notimestamp>true</notimestamp>
               <!-- The default footer claims a copyright with "All rights reserved". -->
               <bottom>mirrorctl ${project.version}</bottom>

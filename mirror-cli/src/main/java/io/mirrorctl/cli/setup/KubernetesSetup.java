@@ -80,7 +80,7 @@ record KubernetesSetup(
       throws IOException, InterruptedException {
     checkArgument(
         state.flatMap(own -> own.settings().cluster()).isPresent(),
-        "--kubernetes requires a host that is in a cluster; first run mirrorctl setup with --cluster or --join");
+        "--kubernetes requires a host that is in a cluster; first set it up with --cluster or --join");
     HostSetupSettings own = state.orElseThrow().settings();
     checkArgument(!own.witness(), "this host is a witness, which has no node to serve pods");
     Optional<KubernetesSettings> previous = stored();

@@ -29,7 +29,7 @@ import picocli.CommandLine.ParameterException;
 final class PrintedCommand {
   /** Words that follow the program name in prose and are not commands. */
   private static final ImmutableSet<String> PROSE =
-      ImmutableSet.of("array", "as", "claim", "disk", "manual", "note", "store");
+      ImmutableSet.of("array", "as", "claim", "cluster", "disk", "manual", "note", "store");
 
   /** Commands that the launcher or the main class handles without the command-line parser. */
   private static final ImmutableSet<String> LAUNCHER_COMMANDS =
