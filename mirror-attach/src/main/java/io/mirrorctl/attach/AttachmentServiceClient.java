@@ -50,6 +50,14 @@ public final class AttachmentServiceClient {
         && AttachmentUnits.property(AttachmentService.UNIT, "LoadState").equals("loaded");
   }
 
+  /** Starts the service if it has exited, without waiting for it. */
+  public static void startIfStopped() throws IOException {
+    if (AttachmentUnits.managesAttachments()
+        && !Files.isDirectory(AttachmentStateRecord.SERVICE_DIRECTORY)) {
+      Systemd.LOCAL.run("start", "--no-block", AttachmentService.UNIT);
+    }
+  }
+
   private static boolean sharesNamespacesWithSystemd() {
     try {
       for (String namespace : List.of("ns/mnt", "ns/net")) {

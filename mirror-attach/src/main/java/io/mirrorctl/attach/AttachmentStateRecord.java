@@ -78,7 +78,7 @@ public record AttachmentStateRecord(
    * The directory for runtime files. The systemd variable RUNTIME_DIRECTORY is ignored, because it
    * names the directory of whichever service runs the command.
    */
-  static final Path RUNTIME_DIRECTORY =
+  public static final Path RUNTIME_DIRECTORY =
       Path.of(
           System.getenv().getOrDefault("MIRRORCTL_RUNTIME_DIRECTORY", DEFAULT_RUNTIME_DIRECTORY));
 

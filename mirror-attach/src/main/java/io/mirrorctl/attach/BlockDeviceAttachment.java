@@ -469,7 +469,7 @@ public final class BlockDeviceAttachment implements Closeable {
    * flushed. This also ends a {@link #close} that is waiting. The device and its mounts remain for
    * an {@link AttachmentDetacher} to remove.
    */
-  void abort() throws IOException {
+  public void abort() throws IOException {
     aborted = true;
     disconnecting = true;
     host.store().remove(clientId());

@@ -350,7 +350,7 @@ public enum BlockDeviceBackend {
    * Returns the mounts of a block device and its partitions, most recent first. The caller must
    * unmount the file systems in the returned order.
    */
-  static List<MountPoint> mounts(Path device) throws IOException {
+  public static List<MountPoint> mounts(Path device) throws IOException {
     Predicate<MountPoint> wanted = _ -> false;
     for (Path part : withPartitions(device)) {
       String numbers = Files.readString(sysfsPath(part, "dev")).strip();
@@ -379,7 +379,7 @@ public enum BlockDeviceBackend {
   }
 
   /** Returns the size of a block device as known to the kernel. */
-  static long sizeBytes(Path device) throws IOException {
+  public static long sizeBytes(Path device) throws IOException {
     return Long.parseLong(Files.readString(sysfsPath(device, "size")).strip())
         * SectorRange.SECTOR_BYTES;
   }

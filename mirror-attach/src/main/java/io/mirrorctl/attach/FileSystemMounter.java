@@ -118,7 +118,7 @@ public final class FileSystemMounter {
   }
 
   /** Returns the type of the device's file system, if blkid can tell it. */
-  static Optional<String> typeOf(Path device) throws IOException {
+  public static Optional<String> typeOf(Path device) throws IOException {
     ExternalProgramRunner.ExitResult found =
         ExternalProgramRunner.runUnchecked(
             "blkid", "-p", "-s", "TYPE", "-o", "value", device.toString());

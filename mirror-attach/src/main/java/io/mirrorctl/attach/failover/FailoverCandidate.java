@@ -1,7 +1,6 @@
 package io.mirrorctl.attach.failover;
 
 import com.google.common.base.Throwables;
-import com.google.common.base.Ticker;
 import io.mirrorctl.attach.AttachmentStatus;
 import io.mirrorctl.attach.failover.FailoverDirectory.File;
 import io.mirrorctl.attach.failover.FailoverDirectory.Request;
@@ -13,18 +12,18 @@ import io.mirrorctl.nbd.failover.FailoverReply;
 import io.mirrorctl.nbd.failover.FailoverRequest.Enrollment;
 import io.mirrorctl.nbd.failover.FailoverSettings;
 import io.mirrorctl.nbd.failover.InactiveUnit;
-import io.mirrorctl.node.host.Systemd;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
+import java.util.function.Function;
 
 /**
  * This host's part in the failover of one array, from the request to run until it has left. It
- * connects the lease with its {@link FailoverController}, passes on the requests of the operator,
- * and announces the service address.
+ * connects the lease with its {@link HostRole}, passes on the requests of the operator, and
+ * announces the service address.
  *
  * <p>Threading: one thread at a time calls {@link #poll}.
  */
@@ -45,7 +44,7 @@ final class FailoverCandidate {
   private final FailoverConfig config;
   private final FailoverDirectory files;
   private final HeldDevice device;
-  private final FailoverController controller;
+  private final HostRole controller;
   private final CompletableFuture<FailoverLease> lease = new CompletableFuture<>();
   private final Env env;
 
@@ -63,24 +62,12 @@ final class FailoverCandidate {
       FailoverConfig config,
       FailoverDirectory files,
       HeldDevice device,
-      Systemd systemd,
-      Installation installation,
-      Ticker clock,
+      Function<FailoverController.Reports, HostRole> role,
       Env env) {
     this.config = config;
     this.files = files;
     this.device = device;
-    this.controller =
-        new FailoverController(
-            config,
-            files,
-            device,
-            systemd,
-            installation,
-            new HealthCommand(env),
-            new LeaseReports(),
-            clock,
-            env);
+    this.controller = role.apply(new LeaseReports());
     this.env = env;
   }
 
@@ -95,7 +82,7 @@ final class FailoverCandidate {
 
   /** Does the periodic work, and returns false once this host has left. */
   boolean poll() throws IOException {
-    if (!followRequest()) {
+    if (controller.hasLeft() || !followRequest()) {
       return false;
     }
     logRefusal();
@@ -133,7 +120,7 @@ final class FailoverCandidate {
       departure =
           request == Request.KILL_AND_LEAVE
               ? lease.join().handOver()
-              : lease.join().leave(false, request != Request.LEAVE);
+              : lease.join().leave(files.servesPods(), request != Request.LEAVE);
       if (request == Request.ABORT_AND_LEAVE) {
         lease.join().refused("the array was detached by force");
       }

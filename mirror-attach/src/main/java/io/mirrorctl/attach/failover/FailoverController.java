@@ -9,7 +9,6 @@ import io.mirrorctl.attach.failover.GuardedServices.Snapshot;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
-import io.mirrorctl.nbd.failover.FailoverHost;
 import io.mirrorctl.nbd.failover.FailoverLease;
 import io.mirrorctl.nbd.failover.FailoverLease.Checkpoint;
 import io.mirrorctl.nbd.failover.FailoverSettings;
@@ -36,7 +35,7 @@ import java.util.concurrent.CompletableFuture;
  * <p>Threading: the actions run one at a time in an {@link ActionSequence}. An action can block on
  * the device, so an abort begins on other threads.
  */
-final class FailoverController implements FailoverHost {
+final class FailoverController implements HostRole {
   private static final System.Logger LOG = System.getLogger(FailoverController.class.getName());
 
   private static final Duration STEP_INTERVAL = Duration.ofMillis(100);
@@ -114,8 +113,8 @@ final class FailoverController implements FailoverHost {
     this.env = env;
   }
 
-  /** Continues from the state of the previous supervisor, before the lease calls this object. */
-  void restore(Checkpoint checkpoint) throws IOException {
+  @Override
+  public void restore(Checkpoint checkpoint) throws IOException {
     if (checkpoint.phase().isHolder()) {
       units.restore(checkpoint.deadlineNanos());
     }
@@ -125,13 +124,13 @@ final class FailoverController implements FailoverHost {
     }
   }
 
-  /** Returns the service address if this host has it, as far as this class knows. */
-  Optional<ServiceAddress> activeAddress() {
+  @Override
+  public Optional<ServiceAddress> activeAddress() {
     return units.config().address().filter(_ -> guardRuns && units.hasValidLease());
   }
 
-  /** Sets whether an operator has suspended takeovers, which also suspends the health command. */
-  void setPaused(boolean now) {
+  @Override
+  public void setPaused(boolean now) {
     paused = now;
   }
 

@@ -12,7 +12,9 @@ import java.nio.file.NoSuchFileException;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
 import java.util.Arrays;
+import java.util.List;
 import java.util.Optional;
+import java.util.stream.Stream;
 
 /**
  * The files in {@code /run} through which the supervisor, the guard, the unit {@code
@@ -27,7 +29,7 @@ public record FailoverDirectory(Path path) {
   public enum File {
     /** A {@link Request}. The supervisor deletes the file when this host has left. */
     REQUEST("request"),
-    /** The reason why {@link Request#LEAVE} has failed. */
+    /** The reason why {@link Request#LEAVE} has failed, or why a pod's volume is not attached. */
     REFUSAL("refusal"),
     /** The state of the lease, from which a restarted supervisor continues. */
     LEASE("lease"),
@@ -37,6 +39,8 @@ public record FailoverDirectory(Path path) {
     STARTED("started"),
     /** The devices that were stacked on an aborted device, until they have been removed. */
     STACK("stack"),
+    /** The {@link FailoverConfig} of a {@link PodLease}. */
+    CONFIG("config"),
     GUARD("guard"),
     DEADLINE("deadline"),
     ADDRESS("address"),
@@ -64,6 +68,28 @@ public record FailoverDirectory(Path path) {
   /** Returns the directory of an array on this host. */
   public static FailoverDirectory of(String array) {
     return new FailoverDirectory(ROOT.resolve(array));
+  }
+
+  /** Returns the directories in a parent such as {@link #ROOT}. */
+  static List<FailoverDirectory> allIn(Path root) throws IOException {
+    if (!Files.isDirectory(root)) {
+      return List.of();
+    }
+    try (Stream<Path> directories = Files.list(root)) {
+      return directories.map(FailoverDirectory::new).toList();
+    }
+  }
+
+  String array() {
+    return path.getFileName().toString();
+  }
+
+  boolean servesPods() {
+    return path.startsWith(PodLease.ROOT);
+  }
+
+  boolean exists(File file) {
+    return Files.exists(path.resolve(file.fileName));
   }
 
   /** Returns the current request, or empty if this host takes no part in the array's failover. */

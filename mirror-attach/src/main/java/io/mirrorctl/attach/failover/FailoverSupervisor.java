@@ -10,6 +10,7 @@ import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.nbd.client.FailoverClient;
 import io.mirrorctl.nbd.failover.FailoverLeases;
 import io.mirrorctl.nbd.failover.FailoverRequest.Enrollment;
+import io.mirrorctl.nbd.failover.FailoverSettings;
 import io.mirrorctl.node.host.Systemd;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -51,7 +52,7 @@ public final class FailoverSupervisor {
   private final AttachmentService attachments;
   private final Discovery discovery;
   private final Env env;
-  private final Map<String, Entry> entries = new ConcurrentHashMap<>();
+  private final Map<FailoverDirectory, Entry> entries = new ConcurrentHashMap<>();
   private final Map<String, String> loggedErrors = new ConcurrentHashMap<>();
 
   /** The leases that are renewed together, by the control socket or the nodes that they use. */
@@ -85,38 +86,32 @@ public final class FailoverSupervisor {
 
   private static boolean isNeeded() {
     try {
-      for (String array : arrays()) {
-        if (FailoverDirectory.of(array).request().isPresent()) {
-          return true;
-        }
-      }
-      return false;
+      return Files.isDirectory(PodLease.DRIVER_DIRECTORY)
+          || directories().stream().anyMatch(files -> files.exists(File.REQUEST));
     } catch (IOException e) {
       return true;
     }
   }
 
-  private static List<String> arrays() throws IOException {
-    if (!Files.isDirectory(FailoverDirectory.ROOT)) {
-      return List.of();
-    }
-    try (Stream<Path> directories = Files.list(FailoverDirectory.ROOT)) {
-      return directories.map(path -> path.getFileName().toString()).toList();
-    }
+  private static List<FailoverDirectory> directories() throws IOException {
+    return Stream.concat(
+            FailoverDirectory.allIn(FailoverDirectory.ROOT).stream(),
+            FailoverDirectory.allIn(PodLease.ROOT).stream())
+        .toList();
   }
 
   private synchronized void scan() {
     try {
-      arrays().forEach(this::visit);
+      directories().forEach(this::visit);
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "cannot list the failover requests", e);
     }
   }
 
-  private void visit(String array) {
-    FailoverDirectory files = FailoverDirectory.of(array);
+  private void visit(FailoverDirectory files) {
+    String array = files.array();
     try {
-      Entry entry = entries.get(array);
+      Entry entry = entries.get(files);
       if (entry != null) {
         entry.pollSoon();
         return;
@@ -125,7 +120,7 @@ public final class FailoverSupervisor {
       if (request.isPresent() && request.get() != Request.RUN && files.read(File.LEASE).isEmpty()) {
         files.delete(File.REQUEST); // Nothing has been started.
       } else if (request.isPresent()) {
-        entries.put(array, new Entry(array, files));
+        entries.put(files, new Entry(array, files));
       }
       loggedErrors.remove(array);
     } catch (IOException | IllegalArgumentException e) {
@@ -203,18 +198,43 @@ public final class FailoverSupervisor {
 
     Entry(String array, FailoverDirectory files) throws IOException {
       this.files = files;
-      config = FailoverConfig.decode(array, Files.readString(Path.of(FailoverConfig.file(array))));
-      nodes = config.currentNodes();
+      config =
+          FailoverConfig.decode(
+              array,
+              files.servesPods()
+                  ? files.read(File.CONFIG).orElse("")
+                  : Files.readString(Path.of(FailoverConfig.file(array))));
+      nodes = files.servesPods() ? config.nodes() : config.currentNodes();
       Object source = config.socket().isPresent() ? config.socket().get() : nodes.withoutExport();
       group = groups.computeIfAbsent(source, _ -> new LeaseGroup(nodes));
       var device = new SupervisedDevice(config, () -> nodes, attachments, env);
-      candidate =
-          new FailoverCandidate(
-              config, files, device, Systemd.LOCAL, installation, group.clock, env);
-      candidate.start(group.leases, identity.enrollment(config), hostId());
+      candidate = new FailoverCandidate(config, files, device, lease -> role(device, lease), env);
+      candidate.start(group.leases, enrollment(), hostId());
       discoveries =
           env.repeat("discover the nodes of " + array, DISCOVERY_INTERVAL, this::discover);
       env.ioWhenPossible(this::discover);
+    }
+
+    private HostRole role(SupervisedDevice device, FailoverController.Reports lease) {
+      return files.servesPods()
+          ? new PodController(config.array(), files, device, lease, env)
+          : new FailoverController(
+              config,
+              files,
+              device,
+              Systemd.LOCAL,
+              installation,
+              new HealthCommand(env),
+              lease,
+              group.clock,
+              env);
+    }
+
+    private Enrollment enrollment() throws IOException {
+      return files.servesPods()
+          ? new Enrollment(
+              config.uuid(), config.array(), config.host().orElseThrow(), FailoverSettings.FOR_PODS)
+          : identity.enrollment(config);
     }
 
     void pollSoon() {
@@ -227,7 +247,7 @@ public final class FailoverSupervisor {
       try {
         if (!candidate.poll()) {
           discoveries.cancel(false);
-          entries.remove(config.array(), this);
+          entries.remove(files, this);
         }
       } catch (IOException e) {
         logOnce(config.array(), e);
@@ -244,7 +264,9 @@ public final class FailoverSupervisor {
         Nodes found = discovery.query(config.socket().get(), config.array());
         group.update(found);
         nodes = found;
-        files.write(File.NODES, nodes.encode());
+        if (!files.servesPods()) {
+          files.write(File.NODES, nodes.encode());
+        }
       } catch (IOException e) {
         LOG.log(Level.DEBUG, "the known nodes are kept", e);
       } catch (InterruptedException e) {

@@ -164,6 +164,14 @@ final class SupervisedDevice implements HeldDevice {
     }
   }
 
+  /** Fails the device's requests and discards its replay log, but leaves the device in place. */
+  void fail() throws IOException {
+    Optional<BlockDeviceAttachment> attachment = find();
+    if (attachment.isPresent()) {
+      attachment.get().abort();
+    }
+  }
+
   /** An abort that is repeated after an interruption no longer finds the device. */
   private synchronized void rememberStack(FailoverDirectory files) throws IOException {
     DeviceStack stack = release.stack();

@@ -317,9 +317,7 @@ public final class AttachCommand extends DiskSubcommand {
       if (fileSystem.isPresent()) {
         AttachmentStateRecord attached = AttachmentStateRecord.find(array).orElseThrow();
         Path device = attached.device().orElseThrow();
-        try (ArrayUsage usage = NbdArrayUsage.of(found, attached.node(), Env.system())) {
-          fileSystem.get().apply(array, device, usage, console);
-        }
+        fileSystem.get().apply(attached, found, console);
         if (directory.isPresent()) {
           FileSystemMounter.mount(request, device, directory.get());
         }

@@ -7,6 +7,7 @@ import io.mirrorctl.attach.AttachmentServiceClient;
 import io.mirrorctl.attach.AttachmentStateRecord;
 import io.mirrorctl.attach.failover.FailoverConfig;
 import io.mirrorctl.attach.failover.FailoverSupervisor;
+import io.mirrorctl.attach.failover.PodLease;
 import io.mirrorctl.cli.command.base.ServerLifecycle;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.core.env.Env;
@@ -21,6 +22,7 @@ import io.mirrorctl.node.daemon.process.SystemdNotifier;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -42,6 +44,9 @@ public final class AttachServiceMain {
 
   /** The action that runs the service. */
   public static final String RUN = "run";
+
+  /** After this time, a volume that is still being written back is detached like any other. */
+  private static final Duration POD_RELEASE_TIMEOUT = Duration.ofMinutes(2);
 
   private AttachServiceMain() {}
 
@@ -113,7 +118,26 @@ public final class AttachServiceMain {
     }
   }
 
+  /** Releases the volumes that pods still hold, so that those pods move to other hosts. */
+  private static void releasePodVolumes(Env env) throws IOException {
+    PodLease.all().stream()
+        .map(lease -> CompletableFuture.runAsync(() -> release(lease, env), env.ioOrHere()))
+        .toList()
+        .forEach(CompletableFuture::join);
+  }
+
+  private static void release(PodLease lease, Env env) {
+    try {
+      var _ = lease.release(PodLease.Release.SHUTDOWN, POD_RELEASE_TIMEOUT, env);
+    } catch (IOException | InterruptedException e) {
+      var _ = report(e);
+    }
+  }
+
   private static ExitCode stop(List<String> names, Env env) throws IOException {
+    if (names.isEmpty() && !"timeout".equals(System.getenv("SERVICE_RESULT"))) {
+      releasePodVolumes(env);
+    }
     List<AttachmentStateRecord> attachments =
         AttachmentStateRecord.all().stream()
             .filter(attachment -> names.isEmpty() || names.contains(attachment.name()))

@@ -2,6 +2,7 @@ package io.mirrorctl.cli.attach;
 
 import static com.google.common.base.Preconditions.checkArgument;
 
+import io.mirrorctl.attach.AttachmentStateRecord;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.block.BlockDevice;
@@ -22,8 +23,8 @@ import java.util.Optional;
  * sample is sufficient, because a damaged file system may pass both checks. Only an array that has
  * never been written is formatted after those checks alone.
  */
-record BlankDeviceFormatter(String type) {
-  BlankDeviceFormatter {
+public record BlankDeviceFormatter(String type) {
+  public BlankDeviceFormatter {
     checkArgument(
         type.matches("[a-z0-9]+"), "--mkfs requires a file system type, such as ext4 or xfs");
     checkArgument(
@@ -31,6 +32,14 @@ record BlankDeviceFormatter(String type) {
         "--mkfs %s requires the program mkfs.%s, which is not installed",
         type,
         type);
+  }
+
+  /** Formats an attached array if it is blank, and uses its node's knowledge to read less. */
+  public void apply(AttachmentStateRecord attached, AttachNodeList nodes, Console console)
+      throws IOException {
+    try (ArrayUsage usage = NbdArrayUsage.of(nodes, attached.node(), Env.system())) {
+      apply(attached.name(), attached.device().orElseThrow(), usage, console);
+    }
   }
 
   /**

@@ -2,6 +2,7 @@ package io.mirrorctl.cli.attach;
 
 import io.mirrorctl.attach.AttachmentStateRecord;
 import io.mirrorctl.attach.SuspendedAttachment;
+import io.mirrorctl.attach.failover.PodLease;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
 import io.mirrorctl.cli.command.base.DurationOptionParser;
 import io.mirrorctl.cli.host.HostSystem;
@@ -140,6 +141,12 @@ public final class DetachCommand extends DiskSubcommand {
       return printDetached(console);
     }
     var boot = new SystemdMountConfig(HostSystem.local(), array(name));
+    if (!force && new PodLease(name).isRequested()) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          name
+              + ": Kubernetes pods use the volume; stop them, and the kubelet detaches it. If the kubelet no longer runs, use --force, which loses unsynced data");
+    }
     // Checking the data after an interrupted rollback takes an attachment, and must keep the
     // record.
     boolean wasSuspended =

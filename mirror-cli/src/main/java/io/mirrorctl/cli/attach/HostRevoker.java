@@ -22,7 +22,7 @@ import java.util.function.Consumer;
  *
  * @param notes receives the reason for a wait
  */
-record HostRevoker(String array, AttachNodeList nodes, Consumer<String> notes, Env env) {
+public record HostRevoker(String array, AttachNodeList nodes, Consumer<String> notes, Env env) {
   private static final Duration RETRY_INTERVAL = Duration.ofMillis(200);
 
   /**
@@ -30,7 +30,7 @@ record HostRevoker(String array, AttachNodeList nodes, Consumer<String> notes, E
    *
    * @throws CommandException if that has not been confirmed within the limit
    */
-  void revoke(String host, Duration limit) throws IOException, InterruptedException {
+  public void revoke(String host, Duration limit) throws IOException, InterruptedException {
     long deadline = env.millis() + limit.toMillis();
     List<NbdUri> order = new ArrayList<>(nodes.nodes());
     for (boolean first = true; true; first = false) {

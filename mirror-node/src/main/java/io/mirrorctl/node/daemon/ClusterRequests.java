@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon;
 
 import com.fasterxml.jackson.annotation.JsonInclude;
 import com.fasterxml.jackson.annotation.JsonTypeName;
+import io.mirrorctl.nbd.failover.PodHolder;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.cluster.FencingPolicyStatus;
 import io.mirrorctl.node.cluster.OfflineNode;
@@ -10,7 +11,9 @@ import io.mirrorctl.node.daemon.NodeRequest.Outcome;
 import io.mirrorctl.node.daemon.NodeRequest.Previewable;
 import io.mirrorctl.node.daemon.NodeRequest.Query;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
+import java.util.UUID;
 
 /** The requests that describe and change the cluster. See {@link NodeRequest}. */
 interface ClusterRequests {
@@ -40,6 +43,13 @@ interface ClusterRequests {
   /** Reports whether the node's host can be stopped without interrupting a clustered array. */
   @JsonTypeName("ok-to-stop")
   record OkToStop() implements Query<HostShutdownReadiness> {}
+
+  /**
+   * Lists the hosts that hold volumes for pods, by the volumes' UUIDs, without waiting for
+   * ZooKeeper. Nodes of 0.6 do not support this request.
+   */
+  @JsonTypeName("pod-holders")
+  record PodHolders() implements Query<Map<UUID, PodHolder>> {}
 
   /** Reports how dead nodes are fenced. Nodes of the first release do not support this request. */
   @JsonTypeName("fencing")

@@ -97,6 +97,7 @@ public sealed interface NodeRequest<A>
           ClusterRequests.Members,
           ClusterRequests.AwayNodes,
           ClusterRequests.OkToStop,
+          ClusterRequests.PodHolders,
           ClusterRequests.Fencing,
           ClusterRequests.OptedOutOfFencing,
           ClusterRequests.Quorum,

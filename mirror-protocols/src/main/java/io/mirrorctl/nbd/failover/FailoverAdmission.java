@@ -13,6 +13,10 @@ public interface FailoverAdmission {
       "this attachment no longer has the failover lease; "
           + ExclusiveClientAttachLock.PERMANENT_REFUSAL;
 
+  /** The refusal of any other use of a volume that hosts hold for pods. */
+  String USED_BY_PODS =
+      "Kubernetes pods use it; stop them first. If their host is lost, run mirrorctl failover VOLUME --forget HOST";
+
   /**
    * Returns a version of the record that was current at some time after this call, which a commit
    * proves. The result is empty if the node finds no record.
@@ -30,8 +34,10 @@ public interface FailoverAdmission {
       return confirmed
           .filter(record -> record.inUse() && !record.paused())
           .map(record ->
-              "it is attached with --failover; to attach it by hand, first run: mirrorctl failover %s --pause"
-                  .formatted(record.name()));
+              record.servesPods()
+                  ? USED_BY_PODS
+                  : "it is attached with --failover; to attach it by hand, first run: mirrorctl failover %s --pause"
+                      .formatted(record.name()));
     }
     if (confirmed.isEmpty()) {
       return Optional.of("the node finds no failover record");

@@ -32,6 +32,9 @@ import java.util.concurrent.TimeUnit;
  * committed record that names another client, or a permanent refusal of the attachment, displaces
  * the holder. Any other failure merely lets the lease run out.
  *
+ * <p>A host that holds a volume for pods never returns to standing by. When it loses the volume, it
+ * withdraws, because it would otherwise take the volume back without a pod that needs it.
+ *
  * <p>Threading: the public methods may be called from any thread and never block. Everything else
  * runs on the loop.
  */
@@ -42,6 +45,12 @@ public final class FailoverLease {
    */
   private static final Duration RENEWAL_AGE =
       Timeouts.FAILOVER_RENEWAL.minus(Timeouts.FAILOVER_HEARTBEAT).plusMillis(100);
+
+  /**
+   * How long a host that served pods tries to record its release. The volume may have been deleted,
+   * and the nodes withdraw a silent host themselves.
+   */
+  private static final Duration POD_RELEASE_LIMIT = Duration.ofMinutes(1);
 
   /** The phase of a host. */
   public enum Phase {
@@ -125,6 +134,7 @@ public final class FailoverLease {
   private List<InactiveUnit> inactive = List.of();
   private boolean handingOver;
   private boolean lapseReported;
+  private long releasingSinceNanos;
   private Loop.Timer deadlineTimer = () -> {};
   private Optional<Move> move = Optional.empty();
   private Optional<FailedMove> failedMove = Optional.empty();
@@ -168,6 +178,7 @@ public final class FailoverLease {
     this.release = initial.release();
     this.force = initial.force();
     this.failureChangedNanos = clock.read();
+    this.releasingSinceNanos = failureChangedNanos;
   }
 
   /** Returns the state that was saved last. */
@@ -367,6 +378,11 @@ public final class FailoverLease {
   /** Returns the heartbeat to send now. A host that is aborting lets its lease run out instead. */
   Optional<Heartbeat> heartbeat() {
     checkDeadline();
+    if (phase == Phase.RELEASING
+        && enrollment.servesPods()
+        && clock.read() - releasingSinceNanos > POD_RELEASE_LIMIT.toNanos()) {
+      onReleased();
+    }
     if (phase == Phase.ABORTING || phase == Phase.LEFT) {
       return Optional.empty();
     }
@@ -390,7 +406,9 @@ public final class FailoverLease {
       return host.mayAcquire() ? Intent.STAND_BY : Intent.WAIT;
     }
     if (phase == Phase.RELEASING) {
-      return departure.map(Departure::intent).orElse(Intent.RELEASE);
+      return departure
+          .map(Departure::intent)
+          .orElse(enrollment.servesPods() ? Intent.WITHDRAW : Intent.RELEASE);
     }
     long age = clock.read() - (deadlineNanos - TimeUnit.MILLISECONDS.toNanos(leaseMillis));
     return age >= RENEWAL_AGE.toNanos() ? Intent.RENEW : Intent.HOLD;
@@ -517,7 +535,7 @@ public final class FailoverLease {
     move = Optional.empty();
     failedMove = Optional.empty();
     cutOffSince = OptionalLong.empty();
-    enter(departure.isPresent() ? Phase.LEFT : Phase.STANDBY);
+    enter(departure.isPresent() || enrollment.servesPods() ? Phase.LEFT : Phase.STANDBY);
     departure.ifPresent(left -> left.done().complete(null));
   }
 
@@ -592,6 +610,9 @@ public final class FailoverLease {
   }
 
   private void enter(Phase next) {
+    if (next == Phase.RELEASING && phase != next) {
+      releasingSinceNanos = clock.read();
+    }
     phase = next;
     if (!phase.isHolder()) {
       deadlineNanos = 0;

@@ -72,6 +72,10 @@ public sealed interface FailoverRequest {
       return ImmutableSortedMap.copyOf(settings);
     }
 
+    boolean servesPods() {
+      return settings.equals(FailoverSettings.FOR_PODS);
+    }
+
     long revision() {
       return FailoverSettings.revisionOf(settings);
     }

@@ -143,6 +143,9 @@ public final class FailoverRules {
       if (host.state() == State.ONLINE && observer.isSilentFor(host, Timeouts.STANDBY_SILENCE)) {
         next = next.with(State.OFFLINE);
       }
+      if (next.state() == State.OFFLINE && hasNoPods(host)) {
+        next = next.with(State.WITHDRAWN);
+      }
       if (observer.hasAbstainedLongEnough(host)) {
         next = next.withoutAbstention();
       }
@@ -157,6 +160,15 @@ public final class FailoverRules {
           draft().candidate(overdue.to()).ifPresent(host -> put(host.with(State.OFFLINE)));
           abandonMove(overdue.to() + " did not respond");
         });
+  }
+
+  /** A host that is offline matters to pods only until another host has replaced it. */
+  private boolean hasNoPods(Candidate offline) {
+    return observer.record().servesPods()
+        && !holder
+            .map(Holder::host)
+            .or(() -> vacancy.map(Vacancy::from))
+            .equals(Optional.of(offline.host()));
   }
 
   private void put(Candidate host) {
@@ -230,7 +242,7 @@ public final class FailoverRules {
 
   /** Returns whether a host has missed a change, which it installs when it sees the record. */
   private boolean isOutdated(Enrollment enrollment) {
-    return draft().inUse() && enrollment.revision() < revision();
+    return draft().inUse() && !enrollment.servesPods() && enrollment.revision() < revision();
   }
 
   /** A record that never had a holder may replace one that was lost after a change. */
@@ -267,7 +279,20 @@ public final class FailoverRules {
     settings = enrollment.settings();
   }
 
+  private RuleViolation usedByPods() {
+    return new RuleViolation(Refusal.SETTINGS_DIFFER, name + ": " + FailoverAdmission.USED_BY_PODS);
+  }
+
   private RuleViolation otherSettings(Enrollment enrollment) {
+    if (draft().servesPods()) {
+      return usedByPods();
+    }
+    if (enrollment.servesPods()) {
+      return new RuleViolation(
+          Refusal.SETTINGS_DIFFER,
+          "%1$s is attached with --failover, so pods cannot use it; run mirrorctl detach %1$s --forget on its hosts"
+              .formatted(name));
+    }
     Map<String, String> own = enrollment.settings();
     boolean hasOnlyOtherRevision =
         FailoverSettings.of(own).withRevision(revision()).equals(draft().sharedSettings());
@@ -298,6 +323,9 @@ public final class FailoverRules {
     requireInUse();
     if (settings.equals(next)) {
       return;
+    }
+    if (draft().servesPods()) {
+      throw usedByPods();
     }
     if (FailoverSettings.revisionOf(next) != revision() + 1
         || !FailoverSettings.of(next).directory().equals(draft().sharedSettings().directory())) {

@@ -271,6 +271,7 @@ public final class NodeRequestDispatcher {
       case NodeRequest.Config _ -> config.toMap();
       case NodeRequest.Members _ -> membership().members();
       case NodeRequest.AwayNodes _ -> membership().offlineNodes();
+      case NodeRequest.PodHolders _ -> health.holders().podHolders();
       case NodeRequest.OkToStop _ -> stopCheck.run(status());
       case NodeRequest.Fencing _ -> membership().operations().fencing();
       case NodeRequest.OptedOutOfFencing _ -> membership().operations().hasOptedOutOfFencing();

@@ -2,6 +2,7 @@ package io.mirrorctl.node.daemon.health;
 
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.failover.FailoverView;
+import io.mirrorctl.nbd.failover.PodHolder;
 import io.mirrorctl.nbd.server.NbdExports;
 import io.mirrorctl.node.daemon.ArrayHolder;
 import io.mirrorctl.node.daemon.arrays.RunningArray;
@@ -75,9 +76,19 @@ public final class ArrayHolderMonitor {
 
   /** Returns the failover record of an array that uses failover, without waiting. */
   public Optional<FailoverView> failoverOf(RunningArray array) {
-    return array
-        .shared()
-        .flatMap(_ -> failover.apply(array.uuid()))
-        .filter(view -> view.record().inUse());
+    return recordOf(array).filter(view -> view.record().inUse() && !view.record().servesPods());
+  }
+
+  /** Returns the hosts that hold volumes for pods, by the volumes' UUIDs, without waiting. */
+  public Map<UUID, PodHolder> podHolders() {
+    Map<UUID, PodHolder> holders = new TreeMap<>();
+    for (RunningArray array : arrays.all()) {
+      recordOf(array).flatMap(PodHolder::of).ifPresent(holder -> holders.put(array.uuid(), holder));
+    }
+    return holders;
+  }
+
+  private Optional<FailoverView> recordOf(RunningArray array) {
+    return array.shared().flatMap(_ -> failover.apply(array.uuid()));
   }
 }
