@@ -13,6 +13,7 @@ import org.junit.jupiter.params.provider.MethodSource;
 @PlantsBugs
 class PlantedFailoverBugsTest {
   private static final String SETTINGS = "FailoverSettingsSimulationTest#";
+  private static final String PODS = "FailoverPodSimulationTest#";
   private static final String LEASE = "nbd/failover/FailoverLease";
   private static final String RULES = "nbd/failover/FailoverRules";
   private static final String OBSERVER = "nbd/failover/FailoverObserver";
@@ -309,6 +310,34 @@ class PlantedFailoverBugsTest {
               "if (!isFromHost)",
               "if (false)",
               SETTINGS + "anOutsideClientCannotChooseWhatTheHostsRun",
+              "refusal"),
+          bug(
+              "pod-return: a displaced host takes the volume back without a pod",
+              LEASE,
+              "departure.isPresent() || enrollment.servesPods()",
+              "departure.isPresent()",
+              PODS + "aDisplacedHostWithdraws",
+              "until the old host has withdrawn"),
+          bug(
+              "pod-dead-host: a replaced host keeps its volume reserved",
+              RULES,
+              "next.state() == State.OFFLINE && hasNoPods(host)",
+              "false",
+              PODS + "aDeadHostIsReportedUntilItHasBeenReplaced",
+              "until the volume is free"),
+          bug(
+              "pod-shutdown: the pods of a host that has shut down are not moved",
+              RULES,
+              ".or(() -> vacancy.map(Vacancy::from))",
+              "",
+              PODS + "aShutdownIsReportedButAnUnstagingIsNot",
+              "after a shutdown"),
+          bug(
+              "pod-settings: a host with pods stands by for the services of attach --failover",
+              RULES,
+              "!enrollment.servesPods() && enrollment.revision()",
+              "enrollment.revision()",
+              PODS + "podsAndServicesRefuseEachOther",
               "refusal"));
 
   /** {@code -Dplanted.bugs=PART} selects only the bugs whose names contain PART. */

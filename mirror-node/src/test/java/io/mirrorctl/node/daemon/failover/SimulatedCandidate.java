@@ -77,6 +77,7 @@ final class SimulatedCandidate implements FailoverHost {
   private long guardDeadline;
   private Optional<FailoverSettings> pending = Optional.empty();
   private boolean servicesRun;
+  private boolean isStaged;
   private boolean frozen;
   private long bootTicks;
 
@@ -106,6 +107,7 @@ final class SimulatedCandidate implements FailoverHost {
     kernel.drift(world.random.nextInt(-1000, 1000));
     bootTicks = kernel.env().ticker().read();
     saved = Optional.empty();
+    isStaged = false;
     attachment = null;
     frozen = false;
     shuttingDown = false;
@@ -127,6 +129,21 @@ final class SimulatedCandidate implements FailoverHost {
     }
   }
 
+  /** Asks for the volume as a kubelet does. The request ends with the lease, or with a reboot. */
+  void stage() {
+    settings = FailoverSettings.FOR_PODS;
+    shuttingDown = false;
+    if (!isStaged) {
+      isStaged = true;
+      supervisor.kill();
+      restartSupervisor();
+    }
+  }
+
+  boolean isStaged() {
+    return isStaged;
+  }
+
   void restartSupervisor() {
     if (kernel.isRunning() && supervisor.isKilled()) {
       startSupervisor();
@@ -136,6 +153,9 @@ final class SimulatedCandidate implements FailoverHost {
   private void startSupervisor() {
     supervisor = world.simulation.node(name + "-supervisor");
     pending = Optional.empty();
+    if (settings.equals(FailoverSettings.FOR_PODS) && !isStaged) {
+      return;
+    }
     int count = world.hosts.size();
     var leases =
         new FailoverLeases(
@@ -279,6 +299,7 @@ final class SimulatedCandidate implements FailoverHost {
   @Override
   public void save(Checkpoint checkpoint) {
     boolean _ = runsServices();
+    isStaged &= checkpoint.phase() != FailoverLease.Phase.LEFT;
     saved = Optional.of(checkpoint.encode());
     if (checkpoint.deadlineNanos() > guardDeadline) {
       long sent =
