@@ -10,12 +10,12 @@ import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
 
 /** Sends requests to the host's node, and converts their failures to the statuses of CSI. */
-record NodeRequests(NodeClient node) {
+public record NodeRequests(NodeClient node) {
   /**
    * Returns the node's response. Every failure but a refusal is {@code UNAVAILABLE}, because
    * provisioners conclude from most other statuses that nothing was created.
    */
-  <A> A send(VolumeProvisioning<A> request) throws InterruptedException {
+  public <A> A send(VolumeProvisioning<A> request) throws InterruptedException {
     try {
       return node.call(request);
     } catch (IOException e) {

@@ -1,18 +1,19 @@
 package io.mirrorctl.kubernetes.eviction;
 
-import static java.net.HttpURLConnection.HTTP_NOT_FOUND;
 import static java.net.HttpURLConnection.HTTP_CONFLICT;
-import io.fabric8.kubernetes.client.KubernetesClientException;
-import io.fabric8.kubernetes.api.model.DeleteOptionsBuilder;
-import io.fabric8.kubernetes.api.model.ObjectMeta;
+import static java.net.HttpURLConnection.HTTP_NOT_FOUND;
+
 import io.fabric8.kubernetes.api.model.DeleteOptions;
+import io.fabric8.kubernetes.api.model.DeleteOptionsBuilder;
 import io.fabric8.kubernetes.api.model.Node;
 import io.fabric8.kubernetes.api.model.NodeBuilder;
+import io.fabric8.kubernetes.api.model.ObjectMeta;
 import io.fabric8.kubernetes.api.model.PersistentVolume;
 import io.fabric8.kubernetes.api.model.Pod;
 import io.fabric8.kubernetes.api.model.TaintBuilder;
 import io.fabric8.kubernetes.api.model.storage.CSINode;
 import io.fabric8.kubernetes.client.KubernetesClient;
+import io.fabric8.kubernetes.client.KubernetesClientException;
 import io.mirrorctl.kubernetes.csi.Driver;
 import io.mirrorctl.kubernetes.csi.VolumeId;
 import java.util.HashMap;
@@ -79,7 +80,12 @@ final class ClusterObjects {
           .filter(one -> one.getName().equals(Driver.NAME))
           .forEach(own -> hostNames.put(node.getMetadata().getName(), own.getNodeID()));
     }
-    return client.nodes().withLabel(Driver.TOPOLOGY_KEY, driver.cluster()).list().getItems().stream()
+    return client
+        .nodes()
+        .withLabel(Driver.TOPOLOGY_KEY, driver.cluster())
+        .list()
+        .getItems()
+        .stream()
         .map(node -> {
           String name = node.getMetadata().getName();
           return new Host(hostNames.getOrDefault(name, name), node);
@@ -92,7 +98,12 @@ final class ClusterObjects {
   }
 
   List<Pod> podsOn(Host host) {
-    return client.pods().inAnyNamespace().withField("spec.nodeName", host.nodeName()).list().getItems();
+    return client
+        .pods()
+        .inAnyNamespace()
+        .withField("spec.nodeName", host.nodeName())
+        .list()
+        .getItems();
   }
 
   Claims claims() {
@@ -125,7 +136,8 @@ final class ClusterObjects {
                       .editSpec()
                       .removeMatchingFromTaints(taint -> taint.getKey().equals(TAINT));
               if (isTainted) {
-                spec.addToTaints(new TaintBuilder().withKey(TAINT).withEffect("NoSchedule").build());
+                spec.addToTaints(
+                    new TaintBuilder().withKey(TAINT).withEffect("NoSchedule").build());
               }
               return spec.endSpec().build();
             });

@@ -51,7 +51,8 @@ final class HolderHistory {
   /** Returns the holders that have lost a volume which this driver may judge. */
   Map<UUID, PodHolder> lost() {
     return latest.entrySet().stream()
-        .filter(entry -> entry.getValue().state() != PodHolder.State.HELD && mayJudge(entry.getKey()))
+        .filter(
+            entry -> entry.getValue().state() != PodHolder.State.HELD && mayJudge(entry.getKey()))
         .collect(Collectors.toMap(Map.Entry::getKey, Map.Entry::getValue));
   }
 }

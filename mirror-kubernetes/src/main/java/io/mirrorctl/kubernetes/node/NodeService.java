@@ -33,7 +33,9 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
 
-/** The Node service of CSI. It checks the requests, and leaves the work to a {@link StagedVolume}. */
+/**
+ * The Node service of CSI. It checks the requests, and leaves the work to a {@link StagedVolume}.
+ */
 public final class NodeService extends NodeGrpc.NodeImplBase {
   private static final String POD_UID = "csi.storage.k8s.io/pod.uid";
   private static final Duration GROWTH_TIMEOUT = Duration.ofMinutes(1);
@@ -63,7 +65,8 @@ public final class NodeService extends NodeGrpc.NodeImplBase {
   }
 
   @Override
-  public void nodeGetCapabilities(Empty request, StreamObserver<NodeGetCapabilitiesResponse> caller) {
+  public void nodeGetCapabilities(
+      Empty request, StreamObserver<NodeGetCapabilitiesResponse> caller) {
     var response = NodeGetCapabilitiesResponse.newBuilder();
     for (RPC.Type type :
         List.of(
@@ -135,7 +138,8 @@ public final class NodeService extends NodeGrpc.NodeImplBase {
   }
 
   @Override
-  public void nodeUnpublishVolume(NodeUnpublishVolumeRequest request, StreamObserver<Empty> caller) {
+  public void nodeUnpublishVolume(
+      NodeUnpublishVolumeRequest request, StreamObserver<Empty> caller) {
     calls.answer(
         caller,
         () -> {
@@ -195,7 +199,8 @@ public final class NodeService extends NodeGrpc.NodeImplBase {
 
   /** No volume is mounted at a relative path, so the specification makes that {@code NOT_FOUND}. */
   private static AttachmentStateRecord at(StagedVolume volume, String path) throws IOException {
-    return volume.at(path.startsWith("/") ? VolumeMounter.path("volume_path", path) : Path.of(path));
+    return volume.at(
+        path.startsWith("/") ? VolumeMounter.path("volume_path", path) : Path.of(path));
   }
 
   @Override

@@ -47,6 +47,7 @@ public record Publications(List<Path> paths) {
   }
 
   private static Optional<String> podOf(Path path) {
-    return Streams.findLast(Streams.stream(path).map(Path::toString).filter(UID.asMatchPredicate()));
+    return Streams.findLast(
+        Streams.stream(path).map(Path::toString).filter(UID.asMatchPredicate()));
   }
 }

@@ -1,21 +1,21 @@
 package io.mirrorctl.kubernetes.node;
 
-import io.mirrorctl.kubernetes.csi.NodeRequests;
-import io.mirrorctl.node.daemon.VolumeProvisioning;
-import io.grpc.StatusRuntimeException;
 import static io.mirrorctl.kubernetes.csi.CsiCalls.refusal;
 
 import com.google.common.collect.Sets;
 import io.grpc.Status;
+import io.grpc.StatusRuntimeException;
 import io.mirrorctl.attach.AttachmentStateRecord;
 import io.mirrorctl.attach.BlockDeviceBackend;
 import io.mirrorctl.attach.FileSystemResizer;
 import io.mirrorctl.cli.attach.AttachNodeList;
 import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.kubernetes.controller.NodeRequests;
 import io.mirrorctl.kubernetes.csi.Driver;
 import io.mirrorctl.kubernetes.csi.VolumeAccess;
 import io.mirrorctl.kubernetes.csi.VolumeId;
 import io.mirrorctl.kubernetes.proto.VolumeCapability.AccessMode.Mode;
+import io.mirrorctl.node.daemon.VolumeProvisioning;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.util.Optional;
@@ -52,7 +52,8 @@ final class StagedVolume {
             id.name(),
             driver.host());
       }
-      if (access.fileSystem().isEmpty() || Publications.of(usable.get()).paths().contains(staging)) {
+      if (access.fileSystem().isEmpty()
+          || Publications.of(usable.get()).paths().contains(staging)) {
         return usable.get();
       }
     }
@@ -105,7 +106,8 @@ final class StagedVolume {
             driver.host());
       }
     }
-    attacher.detach(attachment.filter(one -> !one.status().state().isServing()).isPresent() && isDeleted());
+    attacher.detach(
+        attachment.filter(one -> !one.status().state().isServing()).isPresent() && isDeleted());
   }
 
   /**
@@ -141,7 +143,8 @@ final class StagedVolume {
       requireNoEvictedPod(Sets.difference(others.pods(), Set.of(pod.get())));
     }
     boolean isRaw = access.fileSystem().isEmpty();
-    VolumeMounter.publish(isRaw ? attachment.device().orElseThrow() : staging, target, isRaw, readOnly);
+    VolumeMounter.publish(
+        isRaw ? attachment.device().orElseThrow() : staging, target, isRaw, readOnly);
     if (!Publications.of(attachment).paths().contains(target)) {
       VolumeMounter.unmount(target);
       throw refusal(Status.UNAVAILABLE, "%s has been unmounted meanwhile; try again", id.name());

@@ -45,14 +45,19 @@ record VolumeAttacher(VolumeId id, Driver driver, PodLookup pods) {
   /** The time in which a working kubelet unstages the volume of a pod that no longer exists. */
   private static final Duration KUBELET_LIMIT = Duration.ofMinutes(1);
 
-  /** Returns the attachment, in any state, unless it belongs to another volume or to an operator. */
+  /**
+   * Returns the attachment, in any state, unless it belongs to another volume or to an operator.
+   */
   Optional<AttachmentStateRecord> find() throws IOException {
     return AttachmentStateRecord.find(id.name())
         .filter(found -> !found.isOtherArrayThan(MdUuid.format(id.uuid())))
         .filter(found ->
             found.shared()
                 || hasFailed(found)
-                || (found.service().filter(one -> one.owner() == AttachmentOwner.FAILOVER).isPresent()
+                || (found
+                        .service()
+                        .filter(one -> one.owner() == AttachmentOwner.FAILOVER)
+                        .isPresent()
                     && lease().isRequested()));
   }
 
@@ -73,7 +78,9 @@ record VolumeAttacher(VolumeId id, Driver driver, PodLookup pods) {
     return new PodLease(id.name());
   }
 
-  /** Attaches the volume, which must have no device on this host. A failure leaves nothing behind. */
+  /**
+   * Attaches the volume, which must have no device on this host. A failure leaves nothing behind.
+   */
   AttachmentStateRecord attach(AttachNodeList nodes, boolean shared)
       throws IOException, InterruptedException {
     if (AttachmentStateRecord.find(id.name()).isPresent()) {
@@ -155,7 +162,8 @@ record VolumeAttacher(VolumeId id, Driver driver, PodLookup pods) {
         note("taking the volume from %s, which has no pod that needs it".formatted(other.get()));
         long move = driver.env().random().nextLong(1, Long.MAX_VALUE);
         var _ =
-            records.run(new FailoverRequest.Move(id.uuid(), move, Optional.of(driver.host()), true));
+            records.run(
+                new FailoverRequest.Move(id.uuid(), move, Optional.of(driver.host()), true));
       }
       return other.map(
           "%s holds it, and only one host at a time can; stop the pod there, or run both pods on one node"
@@ -167,7 +175,11 @@ record VolumeAttacher(VolumeId id, Driver driver, PodLookup pods) {
 
   private void attachShared(AttachNodeList nodes) throws IOException, InterruptedException {
     List<String> sharers =
-        driver.node().call(new NodeRequest.Holders()).getOrDefault(id.name(), ArrayHolder.NONE).sharedBy();
+        driver
+            .node()
+            .call(new NodeRequest.Holders())
+            .getOrDefault(id.name(), ArrayHolder.NONE)
+            .sharedBy();
     // Kubernetes has replaced the pods of such a host, so its delayed writes must not arrive.
     for (String host : sharers.isEmpty() ? sharers : pods.outOfService(sharers)) {
       new HostRevoker(id.name(), nodes, this::note, driver.env()).revoke(host, CALL_LIMIT);

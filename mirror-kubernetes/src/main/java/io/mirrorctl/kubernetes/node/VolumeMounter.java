@@ -33,7 +33,10 @@ final class VolumeMounter {
   static Path path(String field, String text) throws IOException {
     if (!CsiCalls.required(field, text).startsWith("/") || text.indexOf('\0') >= 0) {
       throw refusal(
-          Status.INVALID_ARGUMENT, "the %s \"%s\" is not an absolute path; specify one", field, text);
+          Status.INVALID_ARGUMENT,
+          "the %s \"%s\" is not an absolute path; specify one",
+          field,
+          text);
     }
     Path path = Path.of(text).normalize();
     Path parent = path.getParent();

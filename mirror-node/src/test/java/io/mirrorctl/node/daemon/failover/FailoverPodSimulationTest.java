@@ -4,13 +4,13 @@ import static java.time.Duration.ofMinutes;
 import static java.time.Duration.ofSeconds;
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.node.simulation.SimulatesNodes;
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.nbd.failover.FailoverLease;
 import io.mirrorctl.nbd.failover.FailoverReply;
 import io.mirrorctl.nbd.failover.FailoverRequest;
 import io.mirrorctl.nbd.failover.FailoverSettings;
 import io.mirrorctl.nbd.failover.PodHolder;
+import io.mirrorctl.node.simulation.SimulatesNodes;
 import java.time.Duration;
 import java.util.Optional;
 import java.util.function.BiConsumer;
