@@ -332,7 +332,7 @@ final class SimulatedCandidate implements FailoverHost {
     } else if (serviceBroken) {
       failService();
     } else if (!startHangs) {
-      if (!servicesRun) {
+      if (!servicesRun && !isStaged) {
         world.checkSettings(this);
       }
       starts += servicesRun ? 0 : 1;
