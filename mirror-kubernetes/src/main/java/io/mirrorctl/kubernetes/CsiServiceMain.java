@@ -1,12 +1,24 @@
 package io.mirrorctl.kubernetes;
 
+import io.fabric8.kubernetes.client.KubernetesClient;
+import io.grpc.ManagedChannel;
+import io.grpc.inprocess.InProcessChannelBuilder;
+import io.grpc.inprocess.InProcessServerBuilder;
 import io.mirrorctl.cli.Main;
 import io.mirrorctl.cli.command.base.ServerLifecycle;
 import io.mirrorctl.cli.host.KubernetesSettings;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.kubernetes.controller.ControllerService;
+import io.mirrorctl.kubernetes.csi.Driver;
+import io.mirrorctl.kubernetes.eviction.PodEviction;
+import io.mirrorctl.kubernetes.node.NodeService;
+import io.mirrorctl.kubernetes.proto.ControllerGrpc;
+import io.mirrorctl.kubernetes.reconcile.Reconcilers;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.control.ControlSocketFile;
+import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.process.SystemdNotifier;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -63,10 +75,21 @@ public final class CsiServiceMain {
 
   private static void run(KubernetesSettings settings, Env env)
       throws IOException, InterruptedException {
-    CsiSocket socket = CsiSocket.open(settings.socket(), List.of(), env);
+    var node = new NodeClient(ControlSocketFile.defaultClientPath());
+    var driver = new Driver(settings.cluster(), settings.host(), node, env);
+    KubernetesClient client = ApiServerAccess.client(settings);
+    var controller = new ControllerService(driver);
+    PodEviction eviction = PodEviction.start(client, driver);
+    CsiSocket socket =
+        CsiSocket.open(
+            settings.socket(), List.of(controller, new NodeService(driver, eviction)), env);
+    Reconcilers reconcilers =
+        Reconcilers.start(client, ControllerGrpc.newBlockingStub(connect(controller, env)), driver);
     ServerLifecycle.onShutdown(() -> {
-      try {
-        socket.close();
+      try (socket;
+          eviction;
+          reconcilers) {
+        // The socket closes last, so that another host takes over while the calls finish.
       } catch (IOException | RuntimeException e) {
         exit(e);
       }
@@ -76,5 +99,15 @@ public final class CsiServiceMain {
     manager.notifyReady("serving " + settings.socket());
     manager.startWatchdog(env);
     new CountDownLatch(1).await();
+  }
+
+  /** Returns a channel to a service of this process, which lasts as long as the process. */
+  private static ManagedChannel connect(ControllerService controller, Env env) throws IOException {
+    InProcessServerBuilder.forName(Driver.NAME)
+        .executor(env::ioWhenPossible)
+        .addService(controller)
+        .build()
+        .start();
+    return InProcessChannelBuilder.forName(Driver.NAME).directExecutor().build();
   }
 }
