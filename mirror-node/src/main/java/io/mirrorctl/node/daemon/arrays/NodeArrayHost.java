@@ -47,6 +47,7 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
+import java.util.stream.Stream;
 
 /**
  * The {@link ArrayHost} of a node. It assembles arrays from real disks, offers them to every {@link
@@ -74,6 +75,9 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
 
   /** The arrays whose disks are open, including those that are not running yet or any longer. */
   private final Set<RunningArray> open = ConcurrentHashMap.newKeySet();
+
+  /** An index of {@link #open}, because periodic tasks look up every volume by its UUID. */
+  private final Map<UUID, List<RunningArray>> openByUuid = new ConcurrentHashMap<>();
 
   /** The locks that writable assemblies hold, by disk name. */
   private final Map<String, ReentrantLock> diskLocks = new ConcurrentHashMap<>();
@@ -133,7 +137,30 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
 
   /** Returns whether the disks of an array are open, even if it is not running. */
   boolean isOpen(UUID array) {
-    return open.stream().anyMatch(one -> one.uuid().equals(array));
+    return openByUuid.containsKey(array);
+  }
+
+  /** Returns the instances of an array whose disks are open, even if they are not running. */
+  List<RunningArray> openInstances(UUID array) {
+    return openByUuid.getOrDefault(array, List.of());
+  }
+
+  private void addOpen(RunningArray array) {
+    open.add(array);
+    openByUuid.merge(
+        array.uuid(),
+        List.of(array),
+        (known, added) -> Stream.concat(known.stream(), added.stream()).toList());
+  }
+
+  private void removeOpen(RunningArray array) {
+    open.remove(array);
+    openByUuid.computeIfPresent(
+        array.uuid(),
+        (_, known) -> {
+          List<RunningArray> rest = known.stream().filter(one -> !one.equals(array)).toList();
+          return rest.isEmpty() ? null : rest;
+        });
   }
 
   List<UUID> lastKnownVolumes() {
@@ -267,7 +294,7 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
           events.publish(
               NodeEventFactory.startedDegraded(events.now(), array.name()), LOG, Level.WARNING);
         }
-        open.add(started);
+        addOpen(started);
         return started;
       } catch (RuntimeException | Error e) {
         OpenDiskSet.closeAfterFailure(mirror, e);
@@ -393,7 +420,7 @@ final class NodeArrayHost implements ArrayHost<RunningArray> {
       // The array must still be restarted, and a halted node must still rejoin.
       LOG.log(Level.ERROR, "stopping " + array.name() + " failed because of a bug", e);
     } finally {
-      open.remove(array);
+      removeOpen(array);
       if (cause == CloseCause.OPERATOR) {
         onStoppedByOperator(array.uuid(), lastNode);
         publishArrays(array);

@@ -138,9 +138,12 @@ public final class RunningArrayRegistry implements ClusterMembership.MembershipL
    * several names. Writable instances come first.
    */
   public Stream<RunningArray> find(UUID uuid) {
-    return all().stream()
-        .filter(array -> array.uuid().equals(uuid) && !array.isStoppedOrLost())
-        .sorted(Comparator.comparing(array -> array.request().readOnly()));
+    return host.openInstances(uuid).stream()
+        .filter(array -> state(array.name()).running().equals(Optional.of(array)))
+        .filter(array -> !array.isStoppedOrLost())
+        .sorted(
+            Comparator.comparing((RunningArray array) -> array.request().readOnly())
+                .thenComparing(RunningArray::name));
   }
 
   /** Adds a front end. Must be called before the first array is assembled. */

@@ -649,16 +649,15 @@ public final class NodeHealthMonitor implements AutoCloseable {
   /** Returns whether the command of a finding would not work on the cluster's other hosts. */
   private boolean needsThisHost(HealthFinding finding) {
     return ProblemMerger.hasLocalRemedy(finding.key().code())
-        || arrays.all().stream()
-            .anyMatch(
-                array -> array.name().equals(finding.key().array()) && array.shared().isEmpty());
+        || arrays.state(finding.key().array()).running().filter(one -> !one.isShared()).isPresent();
   }
 
   private Optional<Long> volumeBytes(String volume) {
-    return arrays.all().stream()
-        .filter(array -> array.name().equals(volume) && array.isVolume())
-        .map(array -> array.status().sizeSectors() * SectorRange.SECTOR_BYTES)
-        .findFirst();
+    return arrays
+        .state(volume)
+        .running()
+        .filter(RunningArray::isVolume)
+        .map(array -> array.status().sizeSectors() * SectorRange.SECTOR_BYTES);
   }
 
   private static HealthFinding outdatedClientFinding(OutsideClient outdated) {

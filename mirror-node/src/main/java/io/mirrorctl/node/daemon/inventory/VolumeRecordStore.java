@@ -20,6 +20,7 @@ import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -82,6 +83,12 @@ public final class VolumeRecordStore implements VolumeStore {
    * has failed. Guarded by {@link #localLock}.
    */
   private @Nullable ClusterNode holder;
+
+  /**
+   * The records that were read last, by their texts. Every change makes each node read all records,
+   * and only the changed ones need to be decoded.
+   */
+  private volatile Map<String, VolumeRecord> decoded = Map.of();
 
   /** The listener for the changes of local records, which no watch reports. */
   private volatile Runnable onLocalChange = () -> {};
@@ -196,10 +203,16 @@ public final class VolumeRecordStore implements VolumeStore {
     if (records.isEmpty()) {
       return all;
     }
+    Map<String, VolumeRecord> known = decoded;
+    Map<String, VolumeRecord> byText = new HashMap<>();
     for (Map.Entry<String, String> stored : bound(records).readAll().entrySet()) {
       try {
-        if (isVolume(stored.getValue())) {
-          all.put(stored.getKey(), decode(stored.getValue()));
+        String text = stored.getValue();
+        VolumeRecord unchanged = known.get(text);
+        if (unchanged != null || isVolume(text)) {
+          VolumeRecord record = unchanged != null ? unchanged : decode(text);
+          all.put(stored.getKey(), record);
+          byText.put(text, record);
         }
       } catch (IOException e) {
         if (reported.add(stored.getKey())) {
@@ -211,6 +224,7 @@ public final class VolumeRecordStore implements VolumeStore {
         }
       }
     }
+    decoded = byText;
     return all;
   }
 
