@@ -20,12 +20,16 @@ public final class AttachWorkerMain {
    */
   public static final String COMMAND = "attach-worker";
 
-  /** The JVM options of a worker. The launcher script uses the same options. */
+  /**
+   * The JVM options of a worker. The launcher script uses the same options. A connection with TLS
+   * has about 1 MiB of direct buffers, which the size of the heap would otherwise limit.
+   */
   public static final ImmutableList<String> JAVA_OPTIONS =
       ImmutableList.of(
           "--add-exports=java.base/sun.nio.ch=ALL-UNNAMED",
           "-XX:+ExitOnOutOfMemoryError",
-          "-XX:-UsePerfData");
+          "-XX:-UsePerfData",
+          "-XX:MaxDirectMemorySize=512m");
 
   private static final int SIGHUP = 1;
   private static final int SIGINT = 2;

@@ -25,6 +25,9 @@ final class PreallocatedAtomicFile {
   private static final System.Logger LOG = System.getLogger(PreallocatedAtomicFile.class.getName());
   private static final int SPARE_BYTES = 16 << 10;
 
+  /** The amount by which the next version of a large file may exceed the current one. */
+  private static final int GROWTH_BYTES = 8 << 10;
+
   private final Path file;
   private final Path spare;
   private final Path previous;
@@ -39,7 +42,8 @@ final class PreallocatedAtomicFile {
   void reserve() {
     try (FileChannel out = openSpare()) {
       long size = out.size();
-      write(out.position(size), new byte[(int) Math.max(0, SPARE_BYTES - size)]);
+      long wanted = Math.max(SPARE_BYTES, file.toFile().length() + GROWTH_BYTES);
+      write(out.position(size), new byte[(int) Math.max(0, wanted - size)]);
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,

@@ -33,9 +33,9 @@ public final class StateFile {
     KEEP_OLD,
 
     /**
-     * Like {@link #KEEP_OLD}, but each write reserves 16 KiB for the next one, which then succeeds
-     * even on a full file system. Use this policy if clients depend on the write. A copy-on-write
-     * file system does not guarantee the reservation.
+     * Like {@link #KEEP_OLD}, but each write reserves space for a slightly larger one, which then
+     * succeeds even on a full file system. Use this policy if clients depend on the write. A
+     * copy-on-write file system does not guarantee the reservation.
      */
     RESERVE_SPACE,
 

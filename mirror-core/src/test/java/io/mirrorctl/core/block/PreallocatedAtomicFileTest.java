@@ -32,6 +32,13 @@ class PreallocatedAtomicFileTest {
   }
 
   @Test
+  void theSpareOfALargeFileHasRoomForALargerVersion() throws IOException {
+    write("x".repeat(100_000));
+
+    assertThat(Files.size(directory.resolve("state.new"))).isGreaterThan(104_000);
+  }
+
+  @Test
   void aLinkThatACrashLeftIsRemoved() throws IOException {
     Path left = Files.createLink(directory.resolve("state.replaced"), write("first"));
     write("second");

@@ -84,6 +84,12 @@ public record NbdServerConfig(
   private static final long DEFAULT_IN_FLIGHT_BYTES = 32L << 20;
 
   /**
+   * The default connection limit. An attachment holds two connections, and those of all volumes
+   * move to one node if the other nodes stop.
+   */
+  private static final int DEFAULT_CONNECTIONS = 1024;
+
+  /**
    * Returns the default configuration for the given addresses. It has no TLS, so a TCP address also
    * needs {@link #withTls} or {@link #withInsecure}.
    */
@@ -92,7 +98,7 @@ public record NbdServerConfig(
         List.of(addresses),
         List.of(),
         NbdTls.OFF,
-        256,
+        DEFAULT_CONNECTIONS,
         128,
         512,
         DEFAULT_IN_FLIGHT_BYTES,

@@ -9,7 +9,7 @@ public final class VolumeLimits {
   /** The number of nodes that can run a volume, which is the number of its bitmap slots. */
   public static final int MAX_NODES = 8;
 
-  public static final int MAX_VOLUMES = 50;
+  public static final int MAX_VOLUMES = 200;
 
   public static final int MAX_SNAPSHOTS = 2000;
 

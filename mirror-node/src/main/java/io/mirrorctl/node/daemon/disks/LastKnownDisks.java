@@ -47,7 +47,7 @@ public final class LastKnownDisks {
    * The maximum number of arrays in the record. When the limit is exceeded, only the most recently
    * used arrays are kept.
    */
-  private static final int MAX_ARRAYS = 256;
+  private static final int MAX_ARRAYS = 512;
 
   private final Optional<StateFile> file;
 

@@ -42,7 +42,7 @@ import tools.jackson.databind.json.JsonMapper;
 final class ClusterHealthExchange {
   private static final String ROOT_PATH = "/health";
   private static final String OPERATION = "exchanging health reports";
-  private static final int MAX_BYTES = 256 << 10;
+  private static final int MAX_BYTES = 512 << 10;
 
   /**
    * The entry of one node.

@@ -10,6 +10,7 @@ import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.daemon.HttpAddress;
 import io.mirrorctl.node.daemon.status.HttpEndpoint;
 import io.mirrorctl.node.daemon.status.MonitoredPool;
+import io.mirrorctl.volume.state.VolumeLimits;
 import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -30,10 +31,11 @@ public final class PoolServer implements Closeable {
   private static final System.Logger LOG = System.getLogger(PoolServer.class.getName());
 
   /**
-   * The lowest connection limit. With 8 nodes and 50 volumes, there are 400 sessions, and each may
-   * need three more connections while it reconnects or fences a node.
+   * The lowest connection limit. Every node has a session for every volume, and each session may
+   * need three more connections while it reconnects or fences a node. A fifth share is for
+   * snapshots and queries.
    */
-  private static final int MIN_CONNECTIONS = 2048;
+  private static final int MIN_CONNECTIONS = 5 * VolumeLimits.MAX_NODES * VolumeLimits.MAX_VOLUMES;
 
   /**
    * The configuration of a pool server.
