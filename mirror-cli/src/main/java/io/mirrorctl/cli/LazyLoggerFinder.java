@@ -70,6 +70,7 @@ public final class LazyLoggerFinder extends System.LoggerFinder {
       String lowest = System.getProperty(LogSetup.LEVEL_PROPERTY);
       return lowest != null
           && !name.equals(EventFeed.INCIDENT_LOG)
+          && !name.startsWith(LogSetup.DRIVER_LOG)
           && QUIET_LEVELS.contains(lowest)
           && level.getSeverity() < Level.WARNING.getSeverity();
     }

@@ -28,6 +28,9 @@ public final class LogSetup extends ContextAwareBase implements Configurator {
    */
   public static final String LEVEL_PROPERTY = "mirrorctl.log";
 
+  /** The parent of the CSI driver's loggers, which report its actions by default. */
+  static final String DRIVER_LOG = "io.mirrorctl.kubernetes";
+
   /** Declares that mirrorctl controls the logging of this process. */
   static void enable() {
     System.setProperty(LEVEL_PROPERTY, System.getProperty(LEVEL_PROPERTY, ""));
@@ -86,7 +89,7 @@ public final class LogSetup extends ContextAwareBase implements Configurator {
     if (level.isEmpty()) {
       context.getLogger(EventFeed.INCIDENT_LOG).setLevel(Level.INFO);
       context.getLogger("io.mirrorctl.cluster.DeadNodeTakeover").setLevel(Level.INFO);
-      context.getLogger("io.mirrorctl.kubernetes").setLevel(Level.INFO);
+      context.getLogger(DRIVER_LOG).setLevel(Level.INFO);
     }
     if (root.getLevel() == Level.WARN) {
       // mirrorctl has its own messages for what these libraries warn about, such as a lost
