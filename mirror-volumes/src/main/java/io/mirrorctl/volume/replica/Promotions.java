@@ -370,7 +370,8 @@ record Promotions(
       SnapshotRecord record = snapshot.get();
       if (record.sizeBytes()
           > MemberView.of(context.volumes().running(volume).array()).sizeBytes()) {
-        long _ = grower.grow(volume.name(), record.sizeBytes(), false);
+        long _ =
+            grower.grow(context.records().latest().ready(volume.name()), record.sizeBytes(), false);
       }
       undo =
           rollbacks
