@@ -13,6 +13,7 @@ import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.VolumeConfig;
+import io.mirrorctl.node.daemon.VolumeProvisioning;
 import io.mirrorctl.node.daemon.process.NodeDaemon;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -59,6 +60,33 @@ class PoolStatusTest {
 
   private void create(String volume) {
     node.succeed("create", volume, "h:a", "h:b", "--size", "4M");
+  }
+
+  @Test
+  void onlyAVolumeWithAClaimShowsOne() throws Exception {
+    create("db");
+    var _ =
+        daemon.execute(
+            new VolumeProvisioning.Create(
+                "pod",
+                4 << 20,
+                0,
+                1,
+                Optional.empty(),
+                Optional.empty(),
+                Optional.of("shop/data")));
+
+    await()
+        .atMost(TestTimeout.AFTER)
+        .untilAsserted(() -> {
+          JsonNode arrays = node.run("status", "--json").json().get("arrays");
+          assertThat(arrays.get(0).has("claim")).isFalse();
+          assertThat(arrays.get(1).path("claim").asString("")).isEqualTo("shop/data");
+          assertThat(node.run("status").out())
+              .containsOnlyOnce("  claim ")
+              .containsPattern("pod : .*  claim shop/data");
+          assertThat(node.run("detail", "pod").out()).containsPattern("Claim\\W+shop/data");
+        });
   }
 
   @Test

@@ -40,7 +40,7 @@ record Parameters(
     try {
       claim.ifPresent(VolumeOrigin::checkClaim);
     } catch (IllegalArgumentException e) {
-      throw refusal(Status.INVALID_ARGUMENT, "%s", e.getMessage());
+      throw refusal(Status.INVALID_ARGUMENT, "%s", String.valueOf(e.getMessage()));
     }
     return new Parameters(
         Integer.parseInt(members), name, claim, optional(given, Driver.PREFERRED_HOST));

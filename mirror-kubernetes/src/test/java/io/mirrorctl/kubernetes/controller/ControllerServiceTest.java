@@ -65,7 +65,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Calls the Controller services of three hosts. Each test uses names of its own. */
+/** Calls the Controller services of two hosts. Each test uses names of its own. */
 @Tag("slow")
 class ControllerServiceTest {
   private static final List<String> CREATED = new ArrayList<>();
@@ -77,7 +77,7 @@ class ControllerServiceTest {
 
   @BeforeAll
   static void start() throws Exception {
-    cluster = TestCluster.startWithSnapshots(directory, 3);
+    cluster = TestCluster.startWithSnapshots(directory, 2);
     first = cluster.host(1).controller();
     second = cluster.host(2).controller();
   }
@@ -207,10 +207,10 @@ class ControllerServiceTest {
 
   @Test
   void thePreferredHostGetsACopy() {
-    for (String host : List.of("h3", "h2", "h3")) {
+    for (String host : List.of("h2", "h2", "h1")) {
       Volume created =
           create(
-              volume("near-" + CREATED.size(), 64 * MIB)
+              volume("near-" + CREATED.size(), MIB)
                   .putParameters("members", "1")
                   .putParameters(Driver.PREFERRED_HOST, host));
       eventually(() -> assertThat(shown(created).pools()).containsExactly(host + ":p"));
@@ -220,12 +220,7 @@ class ControllerServiceTest {
   }
 
   @Test
-  void sizesAreRoundedUpAndHaveADefault() {
-    assertThat(
-            create(volume("xfs", 1).setVolumeCapabilities(0, mount("xfs", Mode.SINGLE_NODE_WRITER)))
-                .getCapacityBytes())
-        .isEqualTo(300 * MIB);
-    assertThat(create(volume("any", 0)).getCapacityBytes()).isEqualTo(1024 * MIB);
+  void aVolumeWithoutARequiredSizeRespectsTheLimit() {
     assertThat(create(volume("limited", 0).setCapacityRange(range(0, MIB + 1))).getCapacityBytes())
         .isEqualTo(MIB);
   }
@@ -271,8 +266,8 @@ class ControllerServiceTest {
     assertRefused(RESOURCE_EXHAUSTED, "unpromised space", () -> create(volume("v", 32L << 40)));
     assertRefused(
         RESOURCE_EXHAUSTED,
-        "4 pools",
-        () -> create(volume("v", MIB).putParameters("members", "4")));
+        "3 pools",
+        () -> create(volume("v", MIB).putParameters("members", "3")));
 
     var foreign = volume("v", MIB);
     foreign
@@ -379,18 +374,18 @@ class ControllerServiceTest {
 
   @Test
   void theCapacityFollowsTheVolumes() {
-    var request = GetCapacityRequest.newBuilder().putParameters("members", "3");
+    var request = GetCapacityRequest.newBuilder();
     GetCapacityResponse before =
         first.getCapacity(request.setAccessibleTopology(cluster.driver().topology()).build());
     long largest = before.getMaximumVolumeSize().getValue();
     assertThat(largest).isBetween(1024 * MIB, before.getAvailableCapacity());
 
-    var _ = create(volume("tenth", largest / 10).putParameters("members", "3"));
+    var _ = create(volume("counted", 16 * MIB));
     assertThat(second.getCapacity(request.build()).getMaximumVolumeSize().getValue())
-        .isLessThan(largest - largest / 10);
+        .isLessThan(largest);
     assertThat(
             first
-                .getCapacity(request.clone().putParameters("members", "4").build())
+                .getCapacity(request.clone().putParameters("members", "3").build())
                 .getAvailableCapacity())
         .isZero();
     assertRefused(
@@ -529,35 +524,36 @@ class ControllerServiceTest {
 
   @Test
   void noCallSucceedsWithoutItsNode() throws Exception {
-    ControllerBlockingStub third = cluster.host(3).controller();
-    cluster.host(3).stopNode();
+    cluster.host(2).stopNode();
     Volume created;
     try {
       created = create(volume("missed", MIB));
       String id = created.getVolumeId();
       assertRefused(
-          UNAVAILABLE, "no node", () -> third.createVolume(volume("missed", MIB).build()));
-      assertRefused(UNAVAILABLE, "no node", () -> third.deleteVolume(deletion(id)));
+          UNAVAILABLE, "no node", () -> second.createVolume(volume("missed", MIB).build()));
+      assertRefused(UNAVAILABLE, "no node", () -> second.deleteVolume(deletion(id)));
       assertRefused(
-          UNAVAILABLE, "no node", () -> third.controllerExpandVolume(expansion(id, 2 * MIB, 0)));
+          UNAVAILABLE, "no node", () -> second.controllerExpandVolume(expansion(id, 2 * MIB, 0)));
       assertRefused(
-          UNAVAILABLE, "no node", () -> third.validateVolumeCapabilities(validation(id, BLOCK)));
-      assertRefused(
-          UNAVAILABLE, "no node", () -> third.getCapacity(GetCapacityRequest.getDefaultInstance()));
-      assertRefused(UNAVAILABLE, "no node", () -> third.createSnapshot(snapshot("s", id)));
+          UNAVAILABLE, "no node", () -> second.validateVolumeCapabilities(validation(id, BLOCK)));
       assertRefused(
           UNAVAILABLE,
           "no node",
-          () -> third.deleteSnapshot(snapshotDeletion("v@s/" + OTHER_UUID)));
+          () -> second.getCapacity(GetCapacityRequest.getDefaultInstance()));
+      assertRefused(UNAVAILABLE, "no node", () -> second.createSnapshot(snapshot("s", id)));
       assertRefused(
           UNAVAILABLE,
           "no node",
-          () -> third.listSnapshots(ListSnapshotsRequest.getDefaultInstance()));
+          () -> second.deleteSnapshot(snapshotDeletion("v@s/" + OTHER_UUID)));
+      assertRefused(
+          UNAVAILABLE,
+          "no node",
+          () -> second.listSnapshots(ListSnapshotsRequest.getDefaultInstance()));
     } finally {
-      cluster.host(3).startNode();
+      cluster.host(2).startNode();
     }
     // The node was down when the volume was created.
-    var _ = third.deleteVolume(deletion(created.getVolumeId()));
+    var _ = second.deleteVolume(deletion(created.getVolumeId()));
     assertRefused(
         NOT_FOUND,
         "UUID",

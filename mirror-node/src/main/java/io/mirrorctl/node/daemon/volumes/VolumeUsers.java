@@ -323,7 +323,10 @@ public final class VolumeUsers {
   }
 
   private static List<String> hostsOf(FailoverRecord record) {
-    return record.candidates().stream().map(FailoverRecord.Candidate::host).toList();
+    return record.hosts().stream()
+        .filter(host -> host.state() != FailoverRecord.State.WITHDRAWN)
+        .map(FailoverRecord.Candidate::host)
+        .toList();
   }
 
   private Optional<String> findClient(String volume) throws IOException {
