@@ -168,7 +168,7 @@ public final class TestCluster implements AutoCloseable {
                   Optional.empty(),
                   Optional.empty()),
               Env.system());
-      resources.register(server::close);
+      resources.register(server);
       controller = serve(driver());
     }
 

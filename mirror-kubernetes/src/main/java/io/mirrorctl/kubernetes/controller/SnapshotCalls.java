@@ -18,6 +18,7 @@ import io.mirrorctl.node.daemon.VolumeProvisioning;
 import io.mirrorctl.node.daemon.VolumeProvisioning.SnapshotKey;
 import io.mirrorctl.node.daemon.VolumeProvisioning.Taken;
 import java.io.IOException;
+import java.time.Instant;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Optional;
@@ -97,14 +98,13 @@ record SnapshotCalls(NodeRequests node, CsiCalls calls) {
   }
 
   private static Snapshot describe(Taken snapshot) {
+    Instant time = snapshot.time();
     return Snapshot.newBuilder()
         .setSnapshotId(Names.snapshotId(snapshot.key()))
         .setSourceVolumeId(sourceOf(snapshot).toString())
         .setSizeBytes(snapshot.sizeBytes())
         .setCreationTime(
-            Timestamp.newBuilder()
-                .setSeconds(snapshot.time().getEpochSecond())
-                .setNanos(snapshot.time().getNano()))
+            Timestamp.newBuilder().setSeconds(time.getEpochSecond()).setNanos(time.getNano()))
         .setReadyToUse(true)
         .build();
   }
