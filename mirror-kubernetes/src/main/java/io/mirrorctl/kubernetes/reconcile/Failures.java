@@ -22,7 +22,13 @@ final class Failures {
   /** Returns whether a failed CreateVolume or CreateSnapshot has certainly created nothing. */
   static boolean createdNothing(StatusRuntimeException failure) {
     return switch (failure.getStatus().getCode()) {
-      case INVALID_ARGUMENT, OUT_OF_RANGE, RESOURCE_EXHAUSTED, NOT_FOUND, ALREADY_EXISTS -> true;
+      case INVALID_ARGUMENT,
+          OUT_OF_RANGE,
+          RESOURCE_EXHAUSTED,
+          NOT_FOUND,
+          ALREADY_EXISTS,
+          FAILED_PRECONDITION ->
+          true;
       default -> false;
     };
   }
