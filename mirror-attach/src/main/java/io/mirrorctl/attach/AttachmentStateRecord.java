@@ -82,6 +82,12 @@ public record AttachmentStateRecord(
       Path.of(
           System.getenv().getOrDefault("MIRRORCTL_RUNTIME_DIRECTORY", DEFAULT_RUNTIME_DIRECTORY));
 
+  /**
+   * The parent of a directory for each volume that this host holds for pods. Supervisors of release
+   * 0.6 do not look here.
+   */
+  public static final Path PODS_DIRECTORY = RUNTIME_DIRECTORY.resolve("pods");
+
   private static final Path ATTACHMENTS_DIRECTORY = RUNTIME_DIRECTORY.resolve("attach");
 
   /**

@@ -2,6 +2,7 @@ package io.mirrorctl.attach;
 
 import io.mirrorctl.node.daemon.SnapshotName;
 import java.io.IOException;
+import java.nio.file.Files;
 import java.time.Instant;
 import java.util.List;
 
@@ -71,7 +72,9 @@ public record AttachmentStatus(String array, State state, Instant since, String 
           "if this persists, check the attachment's log; if no worker starts, repair the installation and run systemctl reload mirrorctl-attach@"
               + array;
       case FAILED, DEAD ->
-          "run mirrorctl detach %s --force, and attach the array again".formatted(array);
+          Files.isDirectory(AttachmentStateRecord.PODS_DIRECTORY.resolve(array))
+              ? "delete the pods that use it on this host; the kubelet then detaches it"
+              : "run mirrorctl detach %s --force, and attach the array again".formatted(array);
     };
   }
 }

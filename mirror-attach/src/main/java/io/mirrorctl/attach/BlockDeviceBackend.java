@@ -350,13 +350,17 @@ public enum BlockDeviceBackend {
    * Returns the mounts of a block device and its partitions, most recent first. The caller must
    * unmount the file systems in the returned order.
    */
-  public static List<MountPoint> mounts(Path device) throws IOException {
+  static List<MountPoint> mounts(Path device) throws IOException {
+    return mounts(device, MountPoint.all());
+  }
+
+  static List<MountPoint> mounts(Path device, List<MountPoint> table) throws IOException {
     Predicate<MountPoint> wanted = _ -> false;
     for (Path part : withPartitions(device)) {
       String numbers = Files.readString(sysfsPath(part, "dev")).strip();
       wanted = wanted.or(mount -> mount.isOn(part, numbers));
     }
-    return MountPoint.all().stream().filter(wanted).toList().reversed();
+    return table.stream().filter(wanted).toList().reversed();
   }
 
   /** Returns the mount points of a device and of devices stacked on it, such as LVM volumes. */

@@ -14,6 +14,7 @@ import io.grpc.netty.shaded.io.netty.channel.socket.nio.NioDomainSocketChannel;
 import io.mirrorctl.cli.Main;
 import io.mirrorctl.cli.host.KubernetesSettings;
 import io.mirrorctl.core.TestTimeout;
+import io.mirrorctl.core.block.MountPoint;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.kubernetes.csi.Driver;
 import io.mirrorctl.kubernetes.eviction.PodEviction;
@@ -104,6 +105,11 @@ final class PodHost implements AutoCloseable {
     return builder.redirectOutput(ProcessBuilder.Redirect.appendTo(log().toFile())).start();
   }
 
+  /** Runs a command on this host, and returns its exit status. */
+  int mirrorctl(String... arguments) throws IOException {
+    return start(Main.class, List.of(arguments)).onExit().join().exitValue();
+  }
+
   private Path log() {
     return home.resolve("log");
   }
@@ -161,8 +167,13 @@ final class PodHost implements AutoCloseable {
     var _ = loop.shutdownGracefully();
     driver.destroyForcibly();
     signalSupervisor("CONT");
+    for (MountPoint mount : MountPoint.all().reversed()) {
+      if (mount.path().startsWith(path(""))) {
+        var _ = ExternalProgramRunner.runUnchecked("umount", "-cl", mount.path().toString());
+      }
+    }
     for (String volume : volumes()) {
-      var _ = start(Main.class, List.of("detach", volume, "--force")).onExit().join();
+      var _ = mirrorctl("detach", volume, "--force");
     }
     supervisor.descendants().forEach(ProcessHandle::destroyForcibly);
     var _ = supervisor.destroyForcibly().onExit().join();

@@ -34,6 +34,7 @@ import io.mirrorctl.kubernetes.proto.NodeUnstageVolumeRequest;
 import io.mirrorctl.kubernetes.proto.VolumeCapability;
 import io.mirrorctl.kubernetes.proto.VolumeCapability.AccessMode.Mode;
 import io.mirrorctl.nbd.failover.PodHolder;
+import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.IOException;
 import java.io.RandomAccessFile;
@@ -133,7 +134,17 @@ class PodVolumesTest {
                     .setCapacityRange(larger)
                     .build());
     assertThat(totalBytes(first, volume, mount)).isGreaterThan(500L << 20);
-    remove(first, volume, mount);
+    assertThat(first.mirrorctl("detach", volume.substring(0, volume.indexOf('/')), "--force"))
+        .isEqualTo(ExitCode.PROTECTED.code());
+
+    // A pod with the host's root directory has a private copy of all mounts.
+    Process copy = new ProcessBuilder("unshare", "--mount", "sh", "-c", "echo; exec cat").start();
+    try {
+      assertThat(copy.getInputStream().read()).isEqualTo('\n');
+      remove(first, volume, mount);
+    } finally {
+      copy.destroy();
+    }
     remove(first, volume, mount);
     assertThat(mount).doesNotExist();
 
@@ -322,7 +333,7 @@ class PodVolumesTest {
 
   private static Path publish(
       PodHost host, String volume, VolumeCapability capability, String pod, boolean readOnly) {
-    Path target = host.path("pods/" + pod + "/mount");
+    Path target = host.path("pods/" + pod + "/volumes/kubernetes.io~csi/mount");
     var _ =
         host.node()
             .nodePublishVolume(

@@ -3,6 +3,7 @@ package io.mirrorctl.attach.failover;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static java.util.Objects.requireNonNull;
 
+import io.mirrorctl.attach.AttachmentStateRecord;
 import io.mirrorctl.core.block.PrivateFiles;
 import io.mirrorctl.nbd.failover.FailoverLease.Checkpoint;
 import java.io.IOException;
@@ -85,7 +86,7 @@ public record FailoverDirectory(Path path) {
   }
 
   boolean servesPods() {
-    return path.startsWith(PodLease.ROOT);
+    return path.startsWith(AttachmentStateRecord.PODS_DIRECTORY);
   }
 
   boolean exists(File file) {

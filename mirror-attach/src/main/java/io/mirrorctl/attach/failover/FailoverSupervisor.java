@@ -2,6 +2,7 @@ package io.mirrorctl.attach.failover;
 
 import com.google.common.base.Ticker;
 import io.mirrorctl.attach.AttachmentService;
+import io.mirrorctl.attach.AttachmentStateRecord;
 import io.mirrorctl.attach.failover.FailoverConfig.Nodes;
 import io.mirrorctl.attach.failover.FailoverDirectory.File;
 import io.mirrorctl.attach.failover.FailoverDirectory.Request;
@@ -96,7 +97,7 @@ public final class FailoverSupervisor {
   private static List<FailoverDirectory> directories() throws IOException {
     return Stream.concat(
             FailoverDirectory.allIn(FailoverDirectory.ROOT).stream(),
-            FailoverDirectory.allIn(PodLease.ROOT).stream())
+            FailoverDirectory.allIn(AttachmentStateRecord.PODS_DIRECTORY).stream())
         .toList();
   }
 

@@ -28,9 +28,6 @@ public final class PodLease {
   /** The directory that exists while the driver runs. The supervisor then stays running too. */
   static final Path DRIVER_DIRECTORY = Path.of(AttachmentStateRecord.RUNTIME_DIRECTORY + "-csi");
 
-  /** The parent of the volumes' directories. Supervisors of release 0.6 do not look here. */
-  static final Path ROOT = AttachmentStateRecord.RUNTIME_DIRECTORY.resolve("pods");
-
   private static final Duration POLL_INTERVAL = Duration.ofMillis(50);
 
   /** How the lease is given up. */
@@ -54,12 +51,12 @@ public final class PodLease {
 
   public PodLease(String volume) {
     this.volume = volume;
-    this.files = new FailoverDirectory(ROOT.resolve(volume));
+    this.files = new FailoverDirectory(AttachmentStateRecord.PODS_DIRECTORY.resolve(volume));
   }
 
   /** Returns the leases that this host holds, waits for, or is giving up. */
   public static List<PodLease> all() throws IOException {
-    return FailoverDirectory.allIn(ROOT).stream()
+    return FailoverDirectory.allIn(AttachmentStateRecord.PODS_DIRECTORY).stream()
         .map(files -> new PodLease(files.array()))
         .filter(PodLease::isRequested)
         .toList();

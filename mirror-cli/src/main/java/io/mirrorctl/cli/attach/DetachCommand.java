@@ -1,6 +1,7 @@
 package io.mirrorctl.cli.attach;
 
 import io.mirrorctl.attach.AttachmentStateRecord;
+import io.mirrorctl.attach.Publications;
 import io.mirrorctl.attach.SuspendedAttachment;
 import io.mirrorctl.attach.failover.PodLease;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
@@ -141,12 +142,7 @@ public final class DetachCommand extends DiskSubcommand {
       return printDetached(console);
     }
     var boot = new SystemdMountConfig(HostSystem.local(), array(name));
-    if (!force && new PodLease(name).isRequested()) {
-      throw new CommandException(
-          ExitCode.PROTECTED,
-          name
-              + ": Kubernetes pods use the volume; stop them, and the kubelet detaches it. If the kubelet no longer runs, use --force, which loses unsynced data");
-    }
+    requireNoPods();
     // Checking the data after an interrupted rollback takes an attachment, and must keep the
     // record.
     boolean wasSuspended =
@@ -186,6 +182,19 @@ public final class DetachCommand extends DiskSubcommand {
           name);
     }
     return printDetached(console);
+  }
+
+  /** A kubelet would restart the containers with an empty directory instead of the volume. */
+  private void requireNoPods() throws IOException {
+    Optional<AttachmentStateRecord> attached = AttachmentStateRecord.find(name);
+    Optional<Path> mount =
+        attached.isPresent() ? Publications.of(attached.get()).ofKubelet() : Optional.empty();
+    if (mount.isPresent() || (!force && new PodLease(name).isRequested())) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          "%s: Kubernetes pods use the volume; delete them, and the kubelet detaches it. If the kubelet no longer runs, %suse --force, which loses unsynced data"
+              .formatted(name, mount.map("unmount %s, and "::formatted).orElse("")));
+    }
   }
 
   private ExitCode printDetached(Console console) {

@@ -15,7 +15,7 @@ import java.util.List;
 /** Checks that a mirrorctl cluster is fit for the first start of a host's CSI driver. */
 record KubernetesClusterCheck(HostSystem host, RunningServices services) {
   /** No earlier build has the requests of the driver, or holds volumes for pods. */
-  private static final BuildIdentity FIRST_BUILD = new BuildIdentity("0.6.0+20270106060000.g0");
+  private static final BuildIdentity FIRST_BUILD = new BuildIdentity("0.6.0+20270106062000.g0");
 
   void check(SetupState state) throws IOException, InterruptedException {
     ClusterDefinition cluster = state.settings().cluster().orElseThrow();

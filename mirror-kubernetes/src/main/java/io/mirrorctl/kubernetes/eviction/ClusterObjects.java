@@ -10,7 +10,9 @@ import io.fabric8.kubernetes.api.model.NodeBuilder;
 import io.fabric8.kubernetes.api.model.ObjectMeta;
 import io.fabric8.kubernetes.api.model.PersistentVolume;
 import io.fabric8.kubernetes.api.model.Pod;
+import io.fabric8.kubernetes.api.model.PodList;
 import io.fabric8.kubernetes.api.model.TaintBuilder;
+import io.fabric8.kubernetes.api.model.Volume;
 import io.fabric8.kubernetes.api.model.storage.CSINode;
 import io.fabric8.kubernetes.client.KubernetesClient;
 import io.fabric8.kubernetes.client.KubernetesClientException;
@@ -19,6 +21,7 @@ import io.mirrorctl.kubernetes.csi.VolumeId;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
 
@@ -55,10 +58,16 @@ final class ClusterObjects {
   record Claims(Map<String, BoundVolume> volumes) {
     List<BoundVolume> of(Pod pod) {
       return pod.getSpec().getVolumes().stream()
-          .flatMap(volume -> Optional.ofNullable(volume.getPersistentVolumeClaim()).stream())
-          .map(claim -> pod.getMetadata().getNamespace() + "/" + claim.getClaimName())
+          .flatMap(volume -> claimOf(pod, volume).stream())
+          .map(claim -> pod.getMetadata().getNamespace() + "/" + claim)
           .flatMap(claim -> Optional.ofNullable(volumes.get(claim)).stream())
           .toList();
+    }
+
+    private static Optional<String> claimOf(Pod pod, Volume volume) {
+      return volume.getEphemeral() != null
+          ? Optional.of(pod.getMetadata().getName() + "-" + volume.getName())
+          : Optional.ofNullable(volume.getPersistentVolumeClaim()).map(one -> one.getClaimName());
     }
   }
 
@@ -93,17 +102,25 @@ final class ClusterObjects {
         .toList();
   }
 
-  Optional<Host> host(String name) {
-    return hosts().stream().filter(host -> host.name().equals(name)).findFirst();
+  /** Returns a host's pods, without evicted ones that only a finalizer keeps in the API. */
+  List<Pod> podsOn(Host host) {
+    return withoutEvicted(
+        client.pods().inAnyNamespace().withField("spec.nodeName", host.nodeName()).list());
   }
 
-  List<Pod> podsOn(Host host) {
-    return client
-        .pods()
-        .inAnyNamespace()
-        .withField("spec.nodeName", host.nodeName())
-        .list()
-        .getItems();
+  /** Returns the pods that are bound to any other node than the given ones. */
+  List<Pod> podsOutside(List<Host> hosts) {
+    return withoutEvicted(client.pods().inAnyNamespace().list()).stream()
+        .filter(pod -> pod.getSpec().getNodeName() != null)
+        .filter(pod ->
+            hosts.stream().noneMatch(one -> one.nodeName().equals(pod.getSpec().getNodeName())))
+        .toList();
+  }
+
+  private static List<Pod> withoutEvicted(PodList pods) {
+    return pods.getItems().stream()
+        .filter(pod -> !Objects.equals(pod.getMetadata().getDeletionGracePeriodSeconds(), 0L))
+        .toList();
   }
 
   Claims claims() {

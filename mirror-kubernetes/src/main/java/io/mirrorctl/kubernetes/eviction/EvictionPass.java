@@ -2,16 +2,18 @@ package io.mirrorctl.kubernetes.eviction;
 
 import com.google.common.base.Suppliers;
 import io.fabric8.kubernetes.api.model.Pod;
+import io.fabric8.kubernetes.client.KubernetesClientException;
 import io.mirrorctl.attach.AttachmentStateRecord;
 import io.mirrorctl.attach.AttachmentStatus.State;
+import io.mirrorctl.attach.Publications;
 import io.mirrorctl.attach.failover.PodLease;
 import io.mirrorctl.cli.attach.AttachNodeList;
+import io.mirrorctl.core.block.MountPoint;
 import io.mirrorctl.kubernetes.csi.Driver;
 import io.mirrorctl.kubernetes.csi.VolumeId;
 import io.mirrorctl.kubernetes.eviction.ClusterObjects.BoundVolume;
 import io.mirrorctl.kubernetes.eviction.ClusterObjects.Host;
 import io.mirrorctl.kubernetes.node.FailoverRecords;
-import io.mirrorctl.kubernetes.node.Publications;
 import io.mirrorctl.kubernetes.reconcile.EventRecorder;
 import io.mirrorctl.nbd.failover.FailoverRequest;
 import io.mirrorctl.nbd.failover.PodHolder;
@@ -28,7 +30,7 @@ import java.util.stream.Collectors;
  * device on this host has failed, and removes this host's taint when the host has recovered.
  *
  * <p>Each lease is read again before its pod is deleted, by a request that fails without ZooKeeper.
- * An outage of ZooKeeper or the API server therefore ends the pass.
+ * An outage of ZooKeeper or the API server therefore evicts nothing.
  */
 final class EvictionPass implements AutoCloseable {
   private final Driver driver;
@@ -36,6 +38,8 @@ final class EvictionPass implements AutoCloseable {
   private final EventRecorder events;
   private final HolderHistory history;
   private final Supplier<ClusterObjects.Claims> claims;
+  private final Set<String> tainted = new HashSet<>();
+  private Optional<Exception> failure = Optional.empty();
   private Optional<FailoverRecords> records = Optional.empty();
 
   EvictionPass(Driver driver, ClusterObjects objects, EventRecorder events, HolderHistory history) {
@@ -46,30 +50,45 @@ final class EvictionPass implements AutoCloseable {
     this.claims = Suppliers.memoize(objects::claims);
   }
 
+  /** Throws the first failure at the end, because one pod must not keep the others from moving. */
   void run() throws IOException, InterruptedException {
     Set<String> suspects =
         history.lost().values().stream().map(PodHolder::host).collect(Collectors.toSet());
     for (Host host : objects.hosts()) {
       if (suspects.contains(host.name()) || !host.isReady()) {
-        evictFrom(host);
+        for (Pod pod : objects.podsOn(host)) {
+          attempt(() -> evictIfDue(pod, host));
+        }
       }
       if (host.name().equals(driver.host())) {
-        checkThisHost(host);
+        attempt(() -> checkThisHost(host));
       }
+    }
+    if (failure.isPresent()) {
+      throw new IOException(failure.get().getMessage(), failure.get());
     }
   }
 
-  private void evictFrom(Host host) throws IOException, InterruptedException {
-    boolean isTainted = host.hasTaint(ClusterObjects.TAINT);
-    for (Pod pod : objects.podsOn(host)) {
-      Optional<String> reason = reasonToEvict(pod, host);
-      if (reason.isPresent()) {
-        if (!isTainted) {
-          objects.setTaint(host, true);
-          isTainted = true;
-        }
-        evict(pod, reason.get());
+  private interface Step {
+    void run() throws IOException, InterruptedException;
+  }
+
+  private void attempt(Step step) throws InterruptedException {
+    try {
+      step.run();
+    } catch (IOException | KubernetesClientException e) {
+      failure = failure.or(() -> Optional.of(e));
+    }
+  }
+
+  private void evictIfDue(Pod pod, Host host) throws IOException, InterruptedException {
+    Optional<String> reason = reasonToEvict(pod, host);
+    if (reason.isPresent()) {
+      if (!host.hasTaint(ClusterObjects.TAINT) && !tainted.contains(host.name())) {
+        objects.setTaint(host, true);
+        tainted.add(host.name());
       }
+      evict(pod, reason.get());
     }
   }
 
@@ -113,16 +132,17 @@ final class EvictionPass implements AutoCloseable {
     }
   }
 
-  private void checkThisHost(Host host) throws IOException {
+  private void checkThisHost(Host host) throws IOException, InterruptedException {
     boolean isTainted = host.hasTaint(ClusterObjects.TAINT);
     Set<String> users = new HashSet<>();
     Set<String> stranded = new HashSet<>();
+    List<MountPoint> mounts = MountPoint.all();
     for (AttachmentStateRecord attachment : AttachmentStateRecord.all()) {
       State state = attachment.status().state();
       if (state == State.FAILED || state == State.DEAD) {
-        stranded.addAll(Publications.of(attachment).pods());
+        stranded.addAll(Publications.of(attachment, mounts).pods());
       } else if (isTainted) {
-        users.addAll(Publications.of(attachment).pods());
+        users.addAll(Publications.of(attachment, mounts).pods());
       }
     }
     if (stranded.isEmpty() && !isTainted) {
@@ -132,7 +152,7 @@ final class EvictionPass implements AutoCloseable {
       String uid = pod.getMetadata().getUid();
       users.remove(uid);
       if (stranded.contains(uid) && !pod.isMarkedForDeletion() && !movableVolumes(pod).isEmpty()) {
-        evict(pod, "a device of its volumes has failed on " + host.name());
+        attempt(() -> evict(pod, "a device of its volumes has failed on " + host.name()));
       }
     }
     // The remaining users have been evicted, but the kubelet has not stopped them yet.

@@ -1,5 +1,6 @@
 package io.mirrorctl.kubernetes.eviction;
 
+import com.google.common.base.Suppliers;
 import io.fabric8.kubernetes.api.model.Pod;
 import io.fabric8.kubernetes.client.KubernetesClient;
 import io.fabric8.kubernetes.client.KubernetesClientException;
@@ -45,6 +46,11 @@ public final class PodEviction implements PodLookup, AutoCloseable {
   private final Driver driver;
   private final ClusterObjects objects;
   private final EventRecorder events;
+
+  /** Volumes that wait concurrently share these answers. */
+  private final Supplier<List<Host>> recentHosts;
+
+  private final Supplier<ClusterObjects.Claims> recentClaims;
   private final HolderHistory history;
   private final AtomicBoolean polling = new AtomicBoolean();
   private final Future<?> timer;
@@ -55,6 +61,8 @@ public final class PodEviction implements PodLookup, AutoCloseable {
   private PodEviction(KubernetesClient client, Driver driver) {
     this.driver = driver;
     objects = new ClusterObjects(client, driver);
+    recentHosts = Suppliers.memoizeWithExpiration(objects::hosts, RETRY_DELAY);
+    recentClaims = Suppliers.memoizeWithExpiration(objects::claims, RETRY_DELAY);
     events = new EventRecorder(client, driver);
     history = new HolderHistory(driver.env().ticker());
     timer = driver.env().repeat("watch the volumes of pods", POLL_INTERVAL, this::pollUnlessBusy);
@@ -101,7 +109,9 @@ public final class PodEviction implements PodLookup, AutoCloseable {
   @Override
   public Set<String> localPods() throws IOException {
     return ask(() ->
-        objects.host(driver.host()).map(objects::podsOn).orElse(List.of()).stream()
+        objects.hosts().stream()
+            .filter(host -> host.name().equals(driver.host()))
+            .flatMap(host -> objects.podsOn(host).stream())
             .map(pod -> pod.getMetadata().getUid())
             .collect(Collectors.toSet()));
   }
@@ -109,22 +119,23 @@ public final class PodEviction implements PodLookup, AutoCloseable {
   @Override
   public boolean hasAbandoned(String name, VolumeId volume, boolean overdue) throws IOException {
     return ask(() -> {
-      Optional<Host> host = objects.host(name).filter(found -> overdue || !found.isReady());
-      if (host.isEmpty()) {
+      List<Host> hosts = recentHosts.get();
+      Optional<Host> host = hosts.stream().filter(one -> one.name().equals(name)).findFirst();
+      boolean isDown = host.filter(one -> !one.isReady()).isPresent();
+      if (!overdue && !isDown) {
         return false;
       }
-      ClusterObjects.Claims claims = objects.claims();
+      ClusterObjects.Claims claims = recentClaims.get();
       var bound = new ClusterObjects.BoundVolume(volume, false);
+      // Its node may have been deleted, or be known by another name.
+      List<Pod> pods = host.isPresent() ? objects.podsOn(host.get()) : objects.podsOutside(hosts);
+      // A pod that is being deleted may take long to stop, but only a working kubelet stops it.
       return claims.volumes().containsValue(bound)
-          && objects.podsOn(host.get()).stream()
+          && pods.stream()
               .filter(pod -> claims.of(pod).contains(bound))
-              .noneMatch(pod -> keepsVolumes(pod, host.get()));
+              .allMatch(
+                  pod -> EvictionRules.hasFinished(pod) || (isDown && pod.isMarkedForDeletion()));
     });
-  }
-
-  /** A pod that is being deleted may take long to stop, but only a working kubelet stops it. */
-  private static boolean keepsVolumes(Pod pod, Host host) {
-    return !EvictionRules.hasFinished(pod) && (host.isReady() || !pod.isMarkedForDeletion());
   }
 
   @Override

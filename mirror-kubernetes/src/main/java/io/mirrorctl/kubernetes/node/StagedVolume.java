@@ -8,15 +8,19 @@ import io.grpc.StatusRuntimeException;
 import io.mirrorctl.attach.AttachmentStateRecord;
 import io.mirrorctl.attach.BlockDeviceBackend;
 import io.mirrorctl.attach.FileSystemResizer;
+import io.mirrorctl.attach.Publications;
 import io.mirrorctl.cli.attach.AttachNodeList;
+import io.mirrorctl.core.block.MountPoint;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.kubernetes.controller.NodeRequests;
 import io.mirrorctl.kubernetes.csi.Driver;
 import io.mirrorctl.kubernetes.csi.VolumeAccess;
 import io.mirrorctl.kubernetes.csi.VolumeId;
 import io.mirrorctl.kubernetes.proto.VolumeCapability.AccessMode.Mode;
+import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.daemon.VolumeProvisioning;
 import java.io.IOException;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Optional;
 import java.util.Set;
@@ -95,7 +99,7 @@ final class StagedVolume {
     Optional<AttachmentStateRecord> attachment = attacher.find();
     if (attachment.isPresent()) {
       Optional<Path> user =
-          Publications.of(attachment.get()).without(staging).paths().stream().findFirst();
+          Publications.of(attachment.get()).withoutStaging(staging).paths().stream().findFirst();
       if (user.isPresent()) {
         throw refusal(
             Status.FAILED_PRECONDITION,
@@ -106,8 +110,19 @@ final class StagedVolume {
             driver.host());
       }
     }
-    attacher.detach(
-        attachment.filter(one -> !one.status().state().isServing()).isPresent() && isDeleted());
+    boolean discard =
+        attachment.filter(one -> !one.status().state().isServing()).isPresent() && isDeleted();
+    try {
+      attacher.detach(discard);
+    } catch (CommandException e) {
+      if (!Files.isDirectory(staging) || MountPoint.exists(staging)) {
+        throw e;
+      }
+      // A pod with a hostPath can have a private copy of the mount, which ends with the directory.
+      Files.delete(staging);
+      var _ = Files.createDirectory(staging);
+      attacher.detach(discard);
+    }
   }
 
   /**
@@ -120,7 +135,7 @@ final class StagedVolume {
       VolumeAccess access, Path staging, Path target, boolean readOnly, Optional<String> pod)
       throws IOException, InterruptedException {
     AttachmentStateRecord attachment = stage(access, staging);
-    Publications others = Publications.of(attachment).without(staging);
+    Publications others = Publications.of(attachment).withoutStaging(staging);
     if (others.paths().contains(target)) {
       if (VolumeMounter.isReadOnly(target) == readOnly) {
         return;

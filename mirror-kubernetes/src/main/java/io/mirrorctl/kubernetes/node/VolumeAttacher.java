@@ -150,10 +150,6 @@ record VolumeAttacher(VolumeId id, Driver driver, PodLookup pods) {
             id.name(),
             id.name());
       }
-      if (record.paused()) {
-        return Optional.of(
-            "its failover is paused; run mirrorctl failover %s --resume".formatted(id.name()));
-      }
       Optional<String> other =
           record.holder().map(FailoverRecord.Holder::host).filter(h -> !h.equals(driver.host()));
       if (other.isPresent()

@@ -640,6 +640,9 @@ public final class FailoverRules {
 
   private void pause(boolean pause) throws RuleViolation {
     requireInUse();
+    if (pause && draft().servesPods()) {
+      throw usedByPods(); // Their replacements could not start.
+    }
     paused = pause;
     if (!pause) {
       hosts.replaceAll((_, host) -> host.with(Optional.empty()));

@@ -278,7 +278,7 @@ public final class VolumeCreator {
                 request,
                 need,
                 content.map(VolumeContent::preferredPools).orElse(Set.of()),
-                content.isPresent() ? 1 : request.members());
+                content.isPresent() && request.origin().isEmpty() ? 1 : request.members());
     int poolSectorBytes =
         chosen.stream()
             .mapToInt(pool -> pool.status().orElseThrow().sectorBytes())

@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon.volumes;
 
 import io.mirrorctl.nbd.ExclusiveClientAttachLock.Claim;
+import io.mirrorctl.nbd.failover.FailoverAdmission;
 import io.mirrorctl.nbd.failover.FailoverRecord;
 import io.mirrorctl.node.daemon.arrays.ClusterWideAttachmentLock;
 import java.util.List;
@@ -19,6 +20,11 @@ record ReturningHosts(String volume, Claim claim, List<String> sharers, Failover
    * @param detaching a host that will pause the failover and detach the volume first
    */
   Optional<String> objection(Optional<String> detaching, boolean isIncomplete) {
+    boolean hasOnlineHost =
+        failover.hosts().stream().anyMatch(host -> host.state() == FailoverRecord.State.ONLINE);
+    if (hasOnlineHost && failover.servesPods()) {
+      return Optional.of(FailoverAdmission.USED_BY_PODS);
+    }
     if (failover.inUse() && failover.move().isPresent()) {
       return Optional.of(
           "it is moving to %s; wait until mirrorctl status shows the new holder"
@@ -27,10 +33,7 @@ record ReturningHosts(String volume, Claim claim, List<String> sharers, Failover
     if (claim.hasActiveHolder() && detaching.filter(this::isOnlyHolder).isEmpty()) {
       return Optional.of(describeReservation(isIncomplete));
     }
-    boolean mayStart =
-        !failover.paused()
-            && failover.hosts().stream()
-                .anyMatch(host -> host.state() == FailoverRecord.State.ONLINE);
+    boolean mayStart = !failover.paused() && hasOnlineHost;
     // No host gets the lease of an incomplete volume.
     return mayStart && detaching.isEmpty() && !isIncomplete
         ? Optional.of(
