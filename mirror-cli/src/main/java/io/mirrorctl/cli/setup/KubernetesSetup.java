@@ -161,7 +161,7 @@ record KubernetesSetup(
             token,
             directory);
     checkArgument(
-        Files.isDirectory(host.path(settings.socket().getParent().toString())),
+        Files.isDirectory(host.path(directory).resolve("plugins_registry")),
         "no kubelet has used %s, which lacks plugins_registry; start the kubelet, or specify its --root-dir with --kubelet-dir DIRECTORY",
         directory);
     checkArgument(
