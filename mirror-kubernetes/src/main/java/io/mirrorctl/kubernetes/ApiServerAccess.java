@@ -17,8 +17,10 @@ import io.fabric8.kubernetes.client.KubernetesClient;
 import io.fabric8.kubernetes.client.KubernetesClientBuilder;
 import io.fabric8.kubernetes.client.KubernetesClientException;
 import io.fabric8.kubernetes.client.jdkhttp.JdkHttpClientFactory;
+import io.grpc.StatusRuntimeException;
 import io.mirrorctl.cli.host.KubernetesSettings;
 import io.mirrorctl.core.env.BuildIdentity;
+import io.mirrorctl.kubernetes.reconcile.LeaderElection;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
@@ -73,6 +75,12 @@ final class ApiServerAccess {
           denied.add(describe(permission));
         }
       }
+      if (denied.isEmpty()) {
+        LeaderElection.requireOwnCluster(client, settings.cluster());
+      }
+    } catch (StatusRuntimeException e) {
+      throw new CommandException(
+          ExitCode.FAILED, String.valueOf(e.getStatus().getDescription()), e);
     } catch (KubernetesClientException e) {
       throw new CommandException(ExitCode.FAILED, describe(e, settings), e);
     }

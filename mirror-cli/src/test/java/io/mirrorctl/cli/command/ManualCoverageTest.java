@@ -110,7 +110,7 @@ class ManualCoverageTest {
   private static List<MatchResult> inScripts(Pattern call) throws IOException {
     var scripts =
         new ArrayList<>(
-            Stream.of("try-cluster", "try-zookeeper", "manual.sh")
+            Stream.of("try-cluster", "try-kubernetes", "try-zookeeper", "manual.sh")
                 .map(PACKAGING::resolve)
                 .toList());
     try (Stream<Path> scenarios = Files.list(PACKAGING.resolve("scenarios"))) {

@@ -5,6 +5,8 @@ import io.fabric8.kubernetes.api.model.coordination.v1.Lease;
 import io.fabric8.kubernetes.api.model.coordination.v1.LeaseBuilder;
 import io.fabric8.kubernetes.api.model.coordination.v1.LeaseSpec;
 import io.fabric8.kubernetes.client.KubernetesClient;
+import io.grpc.Status;
+import io.mirrorctl.kubernetes.csi.CsiCalls;
 import io.mirrorctl.kubernetes.csi.Driver;
 import java.time.Duration;
 import java.time.ZoneOffset;
@@ -20,7 +22,7 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>Threading: one thread at a time. The methods block, and throw if a request fails.
  */
-final class LeaderElection {
+public final class LeaderElection {
   static final String LEASE = "mirrorctl";
   static final Duration DURATION = Duration.ofSeconds(15);
 
@@ -36,7 +38,8 @@ final class LeaderElection {
 
   /** Acquires or renews the Lease, and returns false if another driver holds it. */
   boolean tryToLead() {
-    Lease lease = read();
+    Lease lease = read(client);
+    requireOwnCluster(lease, driver.cluster());
     ZonedDateTime now = driver.env().wallClock().instant().atZone(ZoneOffset.UTC);
     boolean exists = lease != null;
     if (lease == null) {
@@ -58,6 +61,7 @@ final class LeaderElection {
       spec.setHolderIdentity(driver.host());
       spec.setAcquireTime(now);
     }
+    lease.getMetadata().getAnnotations().put(Driver.TOPOLOGY_KEY, driver.cluster());
     spec.setRenewTime(now);
     spec.setLeaseDurationSeconds(Math.toIntExact(DURATION.toSeconds()));
     if (exists) {
@@ -68,16 +72,39 @@ final class LeaderElection {
     return true;
   }
 
+  /**
+   * Checks that no other mirrorctl cluster uses this Kubernetes cluster. Its leader would report
+   * the deletion of snapshots that it cannot see.
+   *
+   * @throws io.grpc.StatusRuntimeException with the remedy, if one does
+   */
+  public static void requireOwnCluster(KubernetesClient client, String cluster) {
+    requireOwnCluster(read(client), cluster);
+  }
+
+  private static void requireOwnCluster(@Nullable Lease lease, String cluster) {
+    String owner = lease == null ? "" : ApiObjects.annotation(lease, Driver.TOPOLOGY_KEY);
+    if (!owner.isEmpty() && !owner.equals(cluster)) {
+      throw CsiCalls.refusal(
+          Status.FAILED_PRECONDITION,
+          "Kubernetes already uses the mirrorctl cluster %s, and cannot also use %s; to replace that cluster, remove its drivers, and run kubectl delete lease -n %s %s",
+          owner,
+          cluster,
+          Reconcilers.NAMESPACE,
+          LEASE);
+    }
+  }
+
   /** Releases the Lease if this driver holds it, so that the others need not wait for it. */
   void resign() {
-    Lease lease = read();
+    Lease lease = read(client);
     if (lease != null && driver.host().equals(lease.getSpec().getHolderIdentity())) {
       lease.getSpec().setHolderIdentity("");
       client.resource(lease).update();
     }
   }
 
-  private @Nullable Lease read() {
+  private static @Nullable Lease read(KubernetesClient client) {
     return client.leases().inNamespace(Reconcilers.NAMESPACE).withName(LEASE).get();
   }
 

@@ -14,6 +14,7 @@ import io.fabric8.kubernetes.api.model.VolumeNodeAffinityBuilder;
 import io.fabric8.kubernetes.client.KubernetesClient;
 import io.grpc.Status;
 import io.grpc.StatusRuntimeException;
+import io.mirrorctl.kubernetes.csi.VolumeId;
 import io.mirrorctl.kubernetes.proto.DeleteVolumeRequest;
 import io.mirrorctl.kubernetes.proto.Topology;
 import io.mirrorctl.kubernetes.proto.Volume;
@@ -92,7 +93,8 @@ final class Provisioner {
       try {
         created = createVolume(claim, intent);
       } catch (StatusRuntimeException e) {
-        if (Failures.createdNothing(e)) {
+        // The name is derived from the claim, so a volume that already exists is the claim's own.
+        if (Failures.createdNothing(e) && e.getStatus().getCode() != Status.Code.ALREADY_EXISTS) {
           ApiObjects.delete(client, stored);
         }
         throw e;
@@ -117,7 +119,9 @@ final class Provisioner {
     PersistentVolume existing = client.persistentVolumes().withName(name).get();
     if (existing != null) {
       if (VolumeDeleter.isOurs(existing)
-          && !existing.getSpec().getCsi().getVolumeHandle().equals(id)) {
+          && VolumeId.parse(existing.getSpec().getCsi().getVolumeHandle())
+              .filter(other -> !other.equals(VolumeId.require(id)))
+              .isPresent()) {
         // The claim's volume has been deleted, and this leader's late call created another.
         term.controller().deleteVolume(DeleteVolumeRequest.newBuilder().setVolumeId(id).build());
       }

@@ -2,6 +2,7 @@ package io.mirrorctl.kubernetes.reconcile;
 
 import static io.mirrorctl.kubernetes.reconcile.ClaimPlanner.SELECTED_NODE;
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
 import com.google.common.base.Ticker;
@@ -483,6 +484,11 @@ class ReconcilersTest extends ReconcilerFixture {
     assertThat(first.tryToLead()).isFalse();
     second.resign();
     assertThat(first.tryToLead()).isTrue();
+
+    first.resign();
+    var foreign = new Driver("other", "h1", cluster.driver().node(), Env.system());
+    assertThatThrownBy(new LeaderElection(server.serviceAccount(), foreign)::tryToLead)
+        .hasMessageContaining("already uses the mirrorctl cluster " + TestCluster.NAME);
   }
 
   @Test
