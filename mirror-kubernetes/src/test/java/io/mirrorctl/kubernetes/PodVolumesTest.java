@@ -13,6 +13,8 @@ import io.fabric8.kubernetes.api.model.NodeBuilder;
 import io.fabric8.kubernetes.api.model.PersistentVolume;
 import io.fabric8.kubernetes.api.model.Pod;
 import io.fabric8.kubernetes.api.model.Taint;
+import io.fabric8.kubernetes.api.model.storage.CSINode;
+import io.fabric8.kubernetes.api.model.storage.CSINodeBuilder;
 import io.fabric8.kubernetes.client.KubernetesClient;
 import io.grpc.Status.Code;
 import io.grpc.StatusRuntimeException;
@@ -88,6 +90,18 @@ class PodVolumesTest {
                       .build())
               .create();
       RESOURCES.register(() -> api.resource(node).delete());
+      // A kubelet makes this object before any driver has registered.
+      CSINode drivers =
+          api.resource(
+                  new CSINodeBuilder()
+                      .withNewMetadata()
+                      .withName(host)
+                      .endMetadata()
+                      .withNewSpec()
+                      .endSpec()
+                      .build())
+              .create();
+      RESOURCES.register(() -> api.resource(drivers).delete());
       setReady(host, true);
     }
   }

@@ -18,6 +18,7 @@ import io.fabric8.kubernetes.client.KubernetesClient;
 import io.fabric8.kubernetes.client.KubernetesClientException;
 import io.mirrorctl.kubernetes.csi.Driver;
 import io.mirrorctl.kubernetes.csi.VolumeId;
+import io.mirrorctl.kubernetes.reconcile.ApiObjects;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -85,9 +86,7 @@ final class ClusterObjects {
   /** Returns the nodes on which the driver of this mirrorctl cluster has registered. */
   List<Host> hosts() {
     for (CSINode node : client.storage().v1().csiNodes().list().getItems()) {
-      node.getSpec().getDrivers().stream()
-          .filter(one -> one.getName().equals(Driver.NAME))
-          .forEach(own -> hostNames.put(node.getMetadata().getName(), own.getNodeID()));
+      ApiObjects.hostOf(node).ifPresent(host -> hostNames.put(node.getMetadata().getName(), host));
     }
     return client
         .nodes()

@@ -5,27 +5,42 @@ import io.fabric8.kubernetes.api.model.ObjectReference;
 import io.fabric8.kubernetes.api.model.ObjectReferenceBuilder;
 import io.fabric8.kubernetes.api.model.PersistentVolumeClaim;
 import io.fabric8.kubernetes.api.model.Quantity;
+import io.fabric8.kubernetes.api.model.storage.CSINode;
+import io.fabric8.kubernetes.api.model.storage.CSINodeDriver;
 import io.fabric8.kubernetes.client.KubernetesClient;
 import io.fabric8.kubernetes.client.dsl.base.PatchContext;
 import io.fabric8.kubernetes.client.dsl.base.PatchType;
+import io.mirrorctl.kubernetes.csi.Driver;
 import java.math.BigDecimal;
 import java.math.RoundingMode;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.function.Consumer;
 import java.util.regex.Pattern;
+import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 import tools.jackson.databind.node.JsonNodeFactory;
 import tools.jackson.databind.node.ObjectNode;
 
 /** Reads and changes the fields that several kinds of Kubernetes objects have. */
-final class ApiObjects {
+public final class ApiObjects {
   /** The key of a size in requests and capacities. */
   static final String STORAGE = "storage";
 
   private static final Pattern NAME = Pattern.compile("[a-z0-9][-.a-z0-9]{0,252}");
 
   private ApiObjects() {}
+
+  /** Returns a node's name in the mirrorctl cluster, if its kubelet has registered the driver. */
+  public static Optional<String> hostOf(CSINode node) {
+    // The API server sends null instead of an empty list.
+    return Stream.ofNullable(node.getSpec().getDrivers())
+        .flatMap(List::stream)
+        .filter(driver -> driver.getName().equals(Driver.NAME))
+        .map(CSINodeDriver::getNodeID)
+        .findFirst();
+  }
 
   /** Returns whether a text that Kubernetes has not validated can be the name of an object. */
   static boolean isName(String text) {

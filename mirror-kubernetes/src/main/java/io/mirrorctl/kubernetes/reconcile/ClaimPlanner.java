@@ -11,7 +11,6 @@ import io.fabric8.kubernetes.api.model.PersistentVolumeClaim;
 import io.fabric8.kubernetes.api.model.PersistentVolumeClaimSpec;
 import io.fabric8.kubernetes.api.model.TypedObjectReference;
 import io.fabric8.kubernetes.api.model.storage.CSINode;
-import io.fabric8.kubernetes.api.model.storage.CSINodeDriver;
 import io.fabric8.kubernetes.api.model.storage.StorageClass;
 import io.fabric8.kubernetes.client.KubernetesClient;
 import io.grpc.Status;
@@ -152,12 +151,9 @@ final class ClaimPlanner {
   private String host(String node) {
     CSINode drivers =
         ApiObjects.isName(node) ? client.storage().v1().csiNodes().withName(node).get() : null;
-    if (drivers != null) {
-      for (CSINodeDriver driver : drivers.getSpec().getDrivers()) {
-        if (driver.getName().equals(Driver.NAME)) {
-          return driver.getNodeID();
-        }
-      }
+    Optional<String> host = Optional.ofNullable(drivers).flatMap(ApiObjects::hostOf);
+    if (host.isPresent()) {
+      return host.get();
     }
     throw refusal(
         Status.RESOURCE_EXHAUSTED,

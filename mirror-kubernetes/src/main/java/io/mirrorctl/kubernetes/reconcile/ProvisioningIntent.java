@@ -60,7 +60,7 @@ record ProvisioningIntent(CreateVolumeRequest request, PersistentVolume volume) 
           "the ConfigMap %s/%s is damaged: %s; delete it",
           Reconcilers.NAMESPACE,
           stored.getMetadata().getName(),
-          e.getMessage());
+          String.valueOf(e.getMessage()));
     }
   }
 
