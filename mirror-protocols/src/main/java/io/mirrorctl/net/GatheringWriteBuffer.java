@@ -34,7 +34,7 @@ public final class GatheringWriteBuffer implements Closeable {
 
   public GatheringWriteBuffer(AlignedBuffers buffers) {
     this.buffers = buffers;
-    this.staging = buffers.acquire(STAGING_BYTES);
+    this.staging = buffers.acquireSparse(STAGING_BYTES);
   }
 
   /**

@@ -38,7 +38,7 @@ public final class AlignedBuffers {
   static final String SPARSE_PROPERTY = "mirrorctl.sparse-buffers";
 
   /** Buffers up to this size are not made sparse. */
-  private static final int MAX_DENSE_BYTES = 64 << 10;
+  private static final int MAX_DENSE_BYTES = 16 << 10;
 
   /** The number of recently released buffers that the pool checks to detect a double release. */
   private static final int DOUBLE_RELEASE_CHECK_DEPTH = 256;
@@ -71,8 +71,11 @@ public final class AlignedBuffers {
    * occupy memory only after they have been written.
    */
   public static ByteBuffer allocateSparse(int bytes) {
-    ByteBuffer buffer = ByteBuffer.allocateDirect(bytes);
-    if (bytes > MAX_DENSE_BYTES && Boolean.getBoolean(SPARSE_PROPERTY)) {
+    return makeSparse(ByteBuffer.allocateDirect(bytes));
+  }
+
+  private static ByteBuffer makeSparse(ByteBuffer buffer) {
+    if (buffer.capacity() > MAX_DENSE_BYTES && Boolean.getBoolean(SPARSE_PROPERTY)) {
       discard(buffer);
     }
     return buffer;
@@ -105,6 +108,14 @@ public final class AlignedBuffers {
       idleBytes.addAndGet(-sizeClass.bytes);
     }
     return buffer.clear().limit(bytes).order(ByteOrder.BIG_ENDIAN);
+  }
+
+  /**
+   * Works like {@link #acquire}, for a buffer that is held for a long time and is rarely filled.
+   * Its pages occupy memory like those of {@link #allocateSparse}.
+   */
+  public ByteBuffer acquireSparse(int bytes) {
+    return makeSparse(acquire(bytes)).limit(bytes);
   }
 
   /**

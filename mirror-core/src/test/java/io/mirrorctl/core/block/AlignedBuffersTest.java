@@ -182,6 +182,22 @@ class AlignedBuffersTest {
   }
 
   @Test
+  void aSparseBufferOfAPoolHasGivenUpThePagesOfItsPreviousUse() {
+    var buffers = new AlignedBuffers(1 << 20);
+    buffers.release(buffers.acquire(1 << 16).put(50_000, (byte) 1));
+    ByteBuffer buffer;
+    System.setProperty(AlignedBuffers.SPARSE_PROPERTY, "true");
+    try {
+      buffer = buffers.acquireSparse(60_000);
+    } finally {
+      System.clearProperty(AlignedBuffers.SPARSE_PROPERTY);
+    }
+
+    assertThat(buffers.idleBytes()).isZero();
+    assertThat(buffer).isEqualTo(ByteBuffer.allocate(60_000));
+  }
+
+  @Test
   void aSparseBufferIsZeroedAndHasExactlyItsSize() {
     ByteBuffer buffer;
     System.setProperty(AlignedBuffers.SPARSE_PROPERTY, "true");

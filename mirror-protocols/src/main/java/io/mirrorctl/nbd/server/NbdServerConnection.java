@@ -120,7 +120,7 @@ final class NbdServerConnection
     boolean negotiated = false;
     try {
       BlockingByteStream plain = BlockingByteStream.plain(socket);
-      ByteBuffer memory = server.buffers().acquire(ConnectionInputBuffer.BUFFER_BYTES);
+      ByteBuffer memory = server.buffers().acquireSparse(ConnectionInputBuffer.BUFFER_BYTES);
       inputBuffer = memory;
       var input = new ConnectionInputBuffer(plain, memory);
       negotiated = new NbdServerHandshake(server, tls, this, access, plain, input).run();
