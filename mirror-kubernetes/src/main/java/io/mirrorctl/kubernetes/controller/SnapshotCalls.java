@@ -99,12 +99,13 @@ record SnapshotCalls(NodeRequests node, CsiCalls calls) {
 
   private static Snapshot describe(Taken snapshot) {
     Instant time = snapshot.time();
+    long seconds = time.getEpochSecond();
+    int nanos = time.getNano();
     return Snapshot.newBuilder()
         .setSnapshotId(Names.snapshotId(snapshot.key()))
         .setSourceVolumeId(sourceOf(snapshot).toString())
         .setSizeBytes(snapshot.sizeBytes())
-        .setCreationTime(
-            Timestamp.newBuilder().setSeconds(time.getEpochSecond()).setNanos(time.getNano()))
+        .setCreationTime(Timestamp.newBuilder().setSeconds(seconds).setNanos(nanos))
         .setReadyToUse(true)
         .build();
   }
