@@ -41,6 +41,7 @@ spec:
             - |
               test -d /data/lost+found || { echo "the mount point is empty" >/marks/empty; exit 1; }
               test -d /data/pg || { initdb --auth trust; echo 'host all all all trust' >>/data/pg/pg_hba.conf; }
+              sync /data/pg/pg_hba.conf
               exec postgres -p 5544 -h '*' -k '' -c shared_buffers=16MB -c dynamic_shared_memory_type=mmap
           volumeMounts:
             - {name: data, mountPath: /data}
@@ -115,7 +116,7 @@ expect_move() {
   step "$old $1"
   start=$EPOCHREALTIME
   "${@:2}" "$old"
-  await "a commit on another host" has_committed_since "$start" "$old"
+  await "a commit on another host" eval "has_committed_since $start $old || ! tail $work/h?/var/log/pods/*/main/*.log"
   echo "commits again after $(has_committed_since "$start" "$old") s (load $(cut -d' ' -f1 /proc/loadavg))"
   check_ledger
 }
