@@ -98,6 +98,10 @@ public final class LogSetup extends ContextAwareBase implements Configurator {
       context.getLogger("org.apache.zookeeper").setLevel(Level.ERROR);
       // This logger warns if the host has no MAC address, which Netty needs only for channel IDs.
       context.getLogger("io.netty.util.internal.MacAddressUtil").setLevel(Level.ERROR);
+      // This logger prints a stack trace for each watch when an API server dies.
+      context
+          .getLogger("io.fabric8.kubernetes.client.jdkhttp.JdkWebSocketImpl")
+          .setLevel(Level.ERROR);
       // This logger reports each failed TLS connection attempt.
       context.getLogger("org.apache.zookeeper.ClientCnxnSocketNetty").setLevel(Level.OFF);
       // These loggers report each attempt to reach a server whose name does not resolve, at least
