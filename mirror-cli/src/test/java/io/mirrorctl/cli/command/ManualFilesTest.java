@@ -69,7 +69,9 @@ class ManualFilesTest {
   }
 
   static boolean isNodeConfig(Block block) {
-    return block.kind().equals("yaml") && !block.text().contains("scrape_configs");
+    return block.kind().equals("yaml")
+        && !block.text().contains("scrape_configs")
+        && !block.text().startsWith("apiVersion");
   }
 
   static List<Block> ofNodes() {

@@ -135,7 +135,7 @@ record VolumeAttacher(VolumeId id, Driver driver, PodLookup pods) {
         id.name(),
         driver.host(),
         obstacle.orElse(lease().obstacle().orElse("the attach service has not acquired it"))
-            + "; see mirrorctl status and journalctl -u mirrorctl-attachments");
+            + "; see mirrorctl status, and journalctl -u mirrorctl-attachments");
   }
 
   /** Takes the volume from a host that has abandoned it, and returns what this host waits for. */

@@ -118,7 +118,7 @@ final class Provisioner {
     String id = volume.getSpec().getCsi().getVolumeHandle();
     PersistentVolume existing = client.persistentVolumes().withName(name).get();
     if (existing != null) {
-      if (VolumeDeleter.isOurs(existing)
+      if (PersistentVolumeDeleter.isOurs(existing)
           && VolumeId.parse(existing.getSpec().getCsi().getVolumeHandle())
               .filter(other -> !other.equals(VolumeId.require(id)))
               .isPresent()) {

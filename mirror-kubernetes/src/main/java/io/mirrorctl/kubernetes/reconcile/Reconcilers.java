@@ -113,7 +113,7 @@ public final class Reconcilers implements AutoCloseable {
       var started = new Term(client, controller, driver, events);
       term = started;
       Provisioner.start(started);
-      VolumeDeleter.start(started);
+      PersistentVolumeDeleter.start(started);
       VolumeExpander.start(started);
       Snapshotter.start(started);
       CapacityPublisher.start(started);

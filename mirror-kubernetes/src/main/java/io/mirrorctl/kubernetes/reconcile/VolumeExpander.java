@@ -67,7 +67,7 @@ final class VolumeExpander {
     PersistentVolume volume =
         client.persistentVolumes().withName(claim.getSpec().getVolumeName()).get();
     if (volume == null
-        || !VolumeDeleter.isOurs(volume)
+        || !PersistentVolumeDeleter.isOurs(volume)
         || volume.getSpec().getClaimRef() == null
         || !claim.getMetadata().getUid().equals(volume.getSpec().getClaimRef().getUid())) {
       return;

@@ -47,8 +47,8 @@ import io.mirrorctl.node.daemon.iscsi.IscsiFrontEnd;
 import io.mirrorctl.node.daemon.nbd.SnapshotExports;
 import io.mirrorctl.node.daemon.traffic.TrafficMonitor;
 import io.mirrorctl.node.daemon.volumes.CopyCommands;
+import io.mirrorctl.node.daemon.volumes.DriverCommands;
 import io.mirrorctl.node.daemon.volumes.NodeVolumes;
-import io.mirrorctl.node.daemon.volumes.ProvisioningCommands;
 import io.mirrorctl.node.daemon.volumes.ReplicaCommands;
 import io.mirrorctl.node.daemon.volumes.RollbackCommands;
 import io.mirrorctl.node.daemon.volumes.SnapshotCommands;
@@ -94,7 +94,7 @@ public final class NodeRequestDispatcher {
   private final CopyCommands copies;
   private final RollbackCommands rollbacks;
   private final ReplicaCommands replicas;
-  private final ProvisioningCommands provisioning;
+  private final DriverCommands provisioning;
   private final VolumeRequestFilter volumeRules;
   private final NodeAddressRegistry addressRegistry;
   private final ClientRegistry clients;

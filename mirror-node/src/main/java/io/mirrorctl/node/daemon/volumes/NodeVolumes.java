@@ -190,8 +190,8 @@ public final class NodeVolumes implements Closeable {
   }
 
   /** Returns the handler of the requests of the CSI driver. */
-  public ProvisioningCommands provisioningCommands(CopyCommands copies, ReplicaCommands replicas) {
-    return new ProvisioningCommands(
+  public DriverCommands provisioningCommands(CopyCommands copies, ReplicaCommands replicas) {
+    return new DriverCommands(
         volumes, commands(), copies, snapshotCommands(), replicas, deleter(), starter(), users);
   }
 

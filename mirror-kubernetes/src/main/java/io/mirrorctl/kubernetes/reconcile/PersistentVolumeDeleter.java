@@ -16,7 +16,7 @@ import io.mirrorctl.kubernetes.proto.DeleteVolumeRequest;
  * policy is {@code Delete}. A finalizer keeps the PersistentVolume until then, so that deleting it
  * before its claim leaks no volume.
  */
-final class VolumeDeleter {
+final class PersistentVolumeDeleter {
   static final String PROVISIONED_BY = "pv.kubernetes.io/provisioned-by";
 
   /** The finalizer of the standard sidecar, which can therefore take over these objects. */
@@ -32,14 +32,14 @@ final class VolumeDeleter {
   private final Term term;
   private final KubernetesClient client;
 
-  private VolumeDeleter(Term term) {
+  private PersistentVolumeDeleter(Term term) {
     this.term = term;
     client = term.client;
   }
 
   static void start(Term term) {
     WorkQueue<ObjectReference> queue =
-        term.queue("VolumeFailedDelete", new VolumeDeleter(term)::reconcile);
+        term.queue("VolumeFailedDelete", new PersistentVolumeDeleter(term)::reconcile);
     term.watch(
         term.client.persistentVolumes(),
         volume -> {

@@ -34,7 +34,7 @@ import java.util.stream.Stream;
  *
  * <p>Threading: any thread.
  */
-public final class ProvisioningCommands {
+public final class DriverCommands {
   private final Volumes volumes;
   private final VolumeCommands commands;
   private final CopyCommands copies;
@@ -44,7 +44,7 @@ public final class ProvisioningCommands {
   private final VolumeStarter starter;
   private final VolumeUsers users;
 
-  ProvisioningCommands(
+  DriverCommands(
       Volumes volumes,
       VolumeCommands commands,
       CopyCommands copies,
@@ -80,7 +80,7 @@ public final class ProvisioningCommands {
       case VolumeProvisioning.ListSnapshots _ ->
           readSnapshots()
               .filter(one -> one.state() == SnapshotRecord.State.READY)
-              .map(ProvisioningCommands::describe)
+              .map(DriverCommands::describe)
               .toList();
     };
   }
