@@ -33,38 +33,38 @@
 
   <properties>
     <maven.compiler.release>25</maven.compiler.release>
-    <maven.compiler.fork>true</maven.compiler.fork>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <project.build.outputTimestamp>2026-11-20T00:00:00Z</project.build.outputTimestamp>
 
     <guava.version>33.8.0-jre</guava.version>
     <picocli.version>4.7.7</picocli.version>
-    <jackson.version>3.3.0</jackson.version>
+    <jackson.version>3.3.1</jackson.version>
     <slf4j.version>2.0.20</slf4j.version>
-    <logback.version>1.6.8</logback.version>
+    <logback.version>1.6.10</logback.version>
     <prometheus.version>1.10.0</prometheus.version>
     <tlschannel.version>0.10.1</tlschannel.version>
     <junit.version>5.14.5</junit.version>
     <assertj.version>3.27.7</assertj.version>
-    <awaitility.version>4.4.0</awaitility.version>
-    <archunit.version>1.5.0</archunit.version>
+    <awaitility.version>4.4.1</awaitility.version>
+    <archunit.version>1.5.1</archunit.version>
     <curator.version>5.9.0</curator.version>
-    <zookeeper.version>3.9.6</zookeeper.version>
-    <!-- These replace the older versions that ZooKeeper brings. It is built for Netty 4.1, and 4.2 changes TLS defaults. -->
-    <netty.version>4.1.141.Final</netty.version>
+    <zookeeper.version>3.10.0</zookeeper.version>
+    <!-- ZooKeeper is built for Netty 4.1, and 4.2 changes TLS defaults. -->
+    <netty.version>4.1.142.Final</netty.version>
+    <!-- This replaces the older version that ZooKeeper brings. -->
     <commonsIo.version>2.22.0</commonsIo.version>
     <!-- A ZooKeeper server needs these two libraries, but they are not transitive dependencies of ZooKeeper. -->
     <metrics.version>4.2.40</metrics.version>
-    <snappy.version>1.1.10.12</snappy.version>
-    <xz.version>1.12</xz.version>
+    <snappy.version>1.1.10.13</snappy.version>
+    <xz.version>1.13</xz.version>
     <jazzer.version>0.30.0</jazzer.version>
     <testcontainers.version>2.0.5</testcontainers.version>
-    <errorprone.version>2.50.0</errorprone.version>
+    <errorprone.version>2.54.0</errorprone.version>
     <nullaway.version>0.14.4</nullaway.version>
     <googleJavaFormat.version>2.0.0</googleJavaFormat.version>
 
-    <surefire.version>3.6.1</surefire.version>
-    <spotless.version>3.11.0</spotless.version>
+    <surefire.version>3.7.0</surefire.version>
+    <spotless.version>3.12.0</spotless.version>
     <!-- The package java.lang is opened for simulations and interleaving tests, which schedule virtual threads
          themselves. The parallelism is set because the common pool has only one thread on two cores, so tasks that
          tests start concurrently would run sequentially. -->
@@ -240,15 +240,10 @@
         <artifactId>zookeeper</artifactId>
         <version>${zookeeper.version}</version>
         <exclusions>
-          <!-- The application chooses its own logging backend. -->
+          <!-- ZooKeeper needs this only to find servers through DNS SRV records. -->
           <exclusion>
-            <groupId>ch.qos.logback</groupId>
-            <artifactId>*</artifactId>
-          </exclusion>
-          <!-- This artifact contains OpenSSL for five platforms, but ZooKeeper uses Java's TLS by default. -->
-          <exclusion>
-            <groupId>io.netty</groupId>
-            <artifactId>netty-tcnative-boringssl-static</artifactId>
+            <groupId>dnsjava</groupId>
+            <artifactId>dnsjava</artifactId>
           </exclusion>
         </exclusions>
       </dependency>
@@ -344,27 +339,27 @@
         <plugin>
           <groupId>org.apache.maven.plugins</groupId>
           <artifactId>maven-resources-plugin</artifactId>
-          <version>3.4.0</version>
+          <version>3.5.0</version>
         </plugin>
         <plugin>
           <groupId>org.apache.maven.plugins</groupId>
           <artifactId>maven-install-plugin</artifactId>
-          <version>3.1.4</version>
+          <version>3.2.0</version>
         </plugin>
         <plugin>
           <groupId>org.apache.maven.plugins</groupId>
           <artifactId>maven-deploy-plugin</artifactId>
-          <version>3.1.4</version>
+          <version>3.2.0</version>
         </plugin>
         <plugin>
           <groupId>org.apache.maven.plugins</groupId>
           <artifactId>maven-site-plugin</artifactId>
-          <version>3.21.0</version>
+          <version>3.22.0</version>
         </plugin>
         <plugin>
           <groupId>org.apache.maven.plugins</groupId>
           <artifactId>maven-dependency-plugin</artifactId>
-          <version>3.9.0</version>
+          <version>3.11.0</version>
         </plugin>
         <plugin>
           <groupId>org.apache.maven.plugins</groupId>
@@ -396,7 +391,6 @@
           </executions>
         </plugin>
         <plugin>
-          <!-- Spotless runs in Maven's own JVM, which must support the language level. -->
           <groupId>com.diffplug.spotless</groupId>
           <artifactId>spotless-maven-plugin</artifactId>
           <version>${spotless.version}</version>
@@ -411,12 +405,12 @@
         <plugin>
           <groupId>org.codehaus.mojo</groupId>
           <artifactId>exec-maven-plugin</artifactId>
-          <version>3.6.4</version>
+          <version>3.8.1</version>
         </plugin>
         <plugin>
           <groupId>org.apache.maven.plugins</groupId>
           <artifactId>maven-jar-plugin</artifactId>
-          <version>3.5.0</version>
+          <version>3.5.1</version>
           <executions>
             <execution>
               <id>default-jar</id>
@@ -435,16 +429,25 @@
     <plugins>
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
-        <artifactId>maven-toolchains-plugin</artifactId>
-        <version>3.3.0</version>
+        <artifactId>maven-enforcer-plugin</artifactId>
+        <version>3.8.0</version>
+        <inherited>false</inherited>
         <executions>
           <execution>
             <goals>
-              <goal>select-jdk-toolchain</goal>
+              <goal>enforce</goal>
             </goals>
             <configuration>
-              <!-- This is a range because a plain 25 would not match 25.0.3. -->
-              <version>[25,)</version>
+              <rules>
+                <requireJavaVersion>
+                  <version>[25,)</version>
+                  <message>The build needs JDK 25 or later, but Maven runs on ${java.version}. Set JAVA_HOME to a newer JDK.</message>
+                </requireJavaVersion>
+                <requireMavenVersion>
+                  <version>[3.10,)</version>
+                  <message>The build needs Maven 3.10 or later, but this is ${maven.version}. Install it from https://maven.apache.org.</message>
+                </requireMavenVersion>
+              </rules>
             </configuration>
           </execution>
         </executions>
@@ -458,10 +461,6 @@
           <failOnWarning>true</failOnWarning>
           <compilerArgs>
             <arg>-Xlint:all,-processing</arg>
-            <!-- The compiler runs for only seconds, so disabling the optimizing JIT halves its CPU time. -->
-            <arg>-J-XX:TieredStopAtLevel=1</arg>
-            <arg>-J-XX:+UseSerialGC</arg>
-            <arg>-J-XX:CompileThresholdScaling=0.4</arg>
           </compilerArgs>
         </configuration>
       </plugin>
@@ -494,7 +493,7 @@
           <plugin>
             <groupId>org.apache.maven.plugins</groupId>
             <artifactId>maven-source-plugin</artifactId>
-            <version>3.4.0</version>
+            <version>3.5.0</version>
             <executions>
               <execution>
                 <goals>

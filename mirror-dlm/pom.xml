@@ -34,8 +34,7 @@
       <groupId>org.apache.zookeeper</groupId>
       <artifactId>zookeeper</artifactId>
     </dependency>
-    <!-- In this module, only ZooKeeper uses Netty. Without these entries,
-         an application would get ZooKeeper's older version. -->
+    <!-- ZooKeeper needs Netty for TLS, but declares it as optional. -->
     <dependency>
       <groupId>io.netty</groupId>
       <artifactId>netty-handler</artifactId>

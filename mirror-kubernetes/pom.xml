@@ -12,8 +12,8 @@
 
   <properties>
     <module.name>io.mirrorctl.kubernetes</module.name>
-    <grpc.version>1.85.1</grpc.version>
-    <protobuf.version>4.36.2</protobuf.version>
+    <grpc.version>1.86.0</grpc.version>
+    <protobuf.version>4.37.1</protobuf.version>
     <fabric8.version>8.0.0</fabric8.version>
     <test.forks>2</test.forks>
     <test.slowForks>2</test.slowForks>
@@ -93,7 +93,7 @@
     <dependency>
       <groupId>org.codehaus.mojo</groupId>
       <artifactId>animal-sniffer-annotations</artifactId>
-      <version>1.27</version>
+      <version>1.30.1</version>
       <scope>provided</scope>
     </dependency>
     <dependency>
@@ -128,19 +128,19 @@
       <plugin>
         <groupId>io.github.ascopes</groupId>
         <artifactId>protobuf-maven-plugin</artifactId>
-        <version>3.10.3</version>
+        <version>5.1.14</version>
         <configuration>
-          <protocVersion>${protobuf.version}</protocVersion>
+          <protoc>${protobuf.version}</protoc>
           <sourceDirectories>
             <sourceDirectory>src/main/proto</sourceDirectory>
           </sourceDirectories>
-          <binaryMavenPlugins>
-            <binaryMavenPlugin>
+          <plugins>
+            <plugin kind="binary-maven">
               <groupId>io.grpc</groupId>
               <artifactId>protoc-gen-grpc-java</artifactId>
               <version>${grpc.version}</version>
-            </binaryMavenPlugin>
-          </binaryMavenPlugins>
+            </plugin>
+          </plugins>
         </configuration>
         <executions>
           <execution>
@@ -149,6 +149,16 @@
             </goals>
           </execution>
         </executions>
+      </plugin>
+      <plugin>
+        <groupId>org.apache.maven.plugins</groupId>
+        <artifactId>maven-compiler-plugin</artifactId>
+        <configuration>
+          <compilerArgs combine.children="append">
+            <!-- The generated messages would cause these warnings. -->
+            <arg>-Xlint:-serial,-fallthrough</arg>
+          </compilerArgs>
+        </configuration>
       </plugin>
       <plugin>
         <!-- packaging/build must find no outdated jar; see the same step in mirror-cli. -->

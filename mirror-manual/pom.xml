@@ -15,8 +15,6 @@
     <maven.install.skip>true</maven.install.skip>
     <maven.deploy.skip>true</maven.deploy.skip>
     <test.forks>1</test.forks>
-    <!-- This name resolves to the java executable of the toolchain. -->
-    <manPages.java>java</manPages.java>
   </properties>
 
   <dependencies>
@@ -57,7 +55,7 @@
             </goals>
             <configuration>
               <!-- The generator runs in a separate process, because Maven's own JVM may be too old. -->
-              <executable>${manPages.java}</executable>
+              <executable>${java.home}/bin/java</executable>
               <arguments>
                 <argument>-classpath</argument>
                 <classpath />
@@ -105,7 +103,7 @@
                   <goal>exec</goal>
                 </goals>
                 <configuration>
-                  <executable>${manPages.java}</executable>
+                  <executable>${java.home}/bin/java</executable>
                   <arguments>
                     <argument>-classpath</argument>
                     <classpath />
@@ -118,16 +116,6 @@
           </plugin>
         </plugins>
       </build>
-    </profile>
-    <profile>
-      <!-- If Maven itself runs on JDK 25 or newer, it compiles with that JDK and selects no toolchain. -->
-      <id>maven-on-our-jdk</id>
-      <activation>
-        <jdk>[25,)</jdk>
-      </activation>
-      <properties>
-        <manPages.java>${java.home}/bin/java</manPages.java>
-      </properties>
     </profile>
   </profiles>
 </project>

@@ -38,7 +38,6 @@ public final class Tool {
           Map.entry("qemu-img", "qemu-utils"),
           Map.entry("qemu-io", "qemu-utils"),
           Map.entry("qemu-storage-daemon", "qemu-system-common"),
-          Map.entry("mvn", "maven"),
           Map.entry("mkfs.ext4", "e2fsprogs"),
           Map.entry("e2fsck", "e2fsprogs"),
           Map.entry("losetup", "mount"),

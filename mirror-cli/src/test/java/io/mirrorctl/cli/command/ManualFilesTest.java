@@ -157,7 +157,7 @@ class ManualFilesTest {
     }
 
     assertThat(config.getQuorumVerifier().getVotingMembers()).containsOnlyKeys(1L, 2L, 3L);
-    assertThat(config.getPurgeInterval()).isPositive();
+    assertThat(config.getPurgeIntervalInMs()).isPositive();
     assertThat(10_000)
         .as("the session timeout of nodes")
         .isBetween(config.getMinSessionTimeout(), config.getMaxSessionTimeout());

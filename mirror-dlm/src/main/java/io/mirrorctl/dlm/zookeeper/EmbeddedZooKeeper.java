@@ -98,7 +98,7 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
   private static final String ADMIN_SERVER_PROPERTY = "zookeeper.admin.enableServer";
   private static final long START_TIMEOUT_SECONDS = 60;
   private static final int KEPT_SNAPSHOTS = 3;
-  private static final int PURGE_INTERVAL_HOURS = 24;
+  private static final int PURGE_INTERVAL_MILLIS = 86_400_000;
 
   private final Options options;
   private final ZooKeeperDataDirectory directory;
@@ -117,7 +117,7 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
     this.options = options;
     this.directory = directory;
     var data = directory.path().toFile();
-    purge = new DatadirCleanupManager(data, data, KEPT_SNAPSHOTS, PURGE_INTERVAL_HOURS);
+    purge = new DatadirCleanupManager(data, data, KEPT_SNAPSHOTS, PURGE_INTERVAL_MILLIS);
   }
 
   /** Works like {@link #start(Options, Access)} with {@link Access#USER}. */

@@ -296,7 +296,7 @@ final class EnsembleDiagnosis {
       try (var sample = tls.createSSLSocket();
           var secure =
               (SSLSocket)
-                  tls.getSSLContext()
+                  util.createSSLContext(config)
                       .getSocketFactory()
                       .createSocket(socket, address.getHostString(), address.getPort(), false)) {
         // Use the parameters that ZooKeeper's client offers.

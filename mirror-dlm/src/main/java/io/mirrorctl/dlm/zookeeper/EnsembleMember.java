@@ -47,6 +47,9 @@ public final class EnsembleMember implements Closeable {
       Map.of(
           "ssl.quorum.protocol",
           TlsSettings.NEWEST_PROTOCOL,
+          // A peer connects from an address, but its certificate usually names a host.
+          "ssl.quorum.allowReverseDnsLookup",
+          "true",
           // Closing a TLS socket to a silent server blocks, which would delay the election.
           "learner.closeSocketAsync",
           "true",
@@ -229,7 +232,7 @@ public final class EnsembleMember implements Closeable {
             config.getDataDir(),
             config.getDataLogDir(),
             config.getSnapRetainCount(),
-            config.getPurgeInterval());
+            config.getPurgeIntervalInMs());
     cleanup.start();
     CompletableFuture<Void> exited = launch(current);
     CompletableFuture<?> ended = CompletableFuture.anyOf(exited, closing, current.storageFailed());

@@ -59,7 +59,7 @@ class VersionOverflowTest {
   }
 
   @ParameterizedTest
-  @CsvSource({"2147483647, -2147483648", "-3, -2", "-2, 0"})
+  @CsvSource({"2147483647, -2147483648", "-3, -2"})
   void onlyTheFirstOfTwoWritersSucceeds(int before, int after) throws Exception {
     setVersion(before);
     assertThat(commit(new StoreOp.Put("/a", Bytes.utf8("winner"), before)))
@@ -69,6 +69,21 @@ class VersionOverflowTest {
     assertThat(EntryVersionArithmetic.next(before)).isEqualTo(after);
     assertThat(commit(new StoreOp.Check("/a", after))).isInstanceOf(CommitResult.Committed.class);
     assertThat(store.read("/a").join()).contains(new StoreEntry(Bytes.utf8("winner"), after, 0));
+  }
+
+  /** This server skips -1 itself, so the second write, which older ones need, adds a version. */
+  @Test
+  void aWriteAtTheLastVersionPassesMinusOne() throws Exception {
+    setVersion(-2);
+    assertThat(commit(new StoreOp.Put("/a", Bytes.utf8("winner"), -2)))
+        .isInstanceOf(CommitResult.Committed.class);
+    assertThat(server.getZKDatabase().getDataTree().statNode("/root/a", null).getVersion()).isOne();
+    assertThat(EntryVersionArithmetic.next(-2)).isZero();
+    for (int stale : new int[] {-2, 0}) {
+      assertThat(commit(new StoreOp.Put("/a", Bytes.utf8("loser"), stale)))
+          .isEqualTo(new CommitResult.Refused(0, CommitResult.Reason.OTHER_VERSION));
+    }
+    assertThat(store.read("/a").join()).contains(new StoreEntry(Bytes.utf8("winner"), 1, 0));
   }
 
   @Test
