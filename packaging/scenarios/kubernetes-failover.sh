@@ -116,7 +116,7 @@ expect_move() {
   step "$old $1"
   start=$EPOCHREALTIME
   "${@:2}" "$old"
-  await "a commit on another host" eval "has_committed_since $start $old || ! tail $work/h?/var/log/pods/*/main/*.log"
+  await "a commit on another host" eval "has_committed_since $start $old || { tail $work/h?/var/log/pods/*/main/*.log; false; }"
   echo "commits again after $(has_committed_since "$start" "$old") s (load $(cut -d' ' -f1 /proc/loadavg))"
   check_ledger
 }

@@ -142,6 +142,17 @@ final class ClusterObjects {
   }
 
   void setTaint(Host host, boolean isTainted) {
+    try {
+      editTaint(host, isTainted);
+    } catch (KubernetesClientException e) {
+      if (e.getCode() != HTTP_CONFLICT) {
+        throw e;
+      }
+      editTaint(host, isTainted); // All drivers notice a fault at once, and another one was first.
+    }
+  }
+
+  private void editTaint(Host host, boolean isTainted) {
     var _ =
         client
             .nodes()

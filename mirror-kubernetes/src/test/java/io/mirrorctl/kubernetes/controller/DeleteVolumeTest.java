@@ -47,6 +47,7 @@ class DeleteVolumeTest {
 
   @TempDir Path directory;
   private final Env env = Env.system();
+  private final AtomicLong sequence = new AtomicLong();
   private TestCluster cluster;
   private VolumeId id;
   private NbdUri uri;
@@ -79,26 +80,26 @@ class DeleteVolumeTest {
     return new FailoverRequest.Enrollment(id.uuid(), id.name(), host, settings);
   }
 
+  private FailoverView sendHeartbeat(Client host) throws Exception {
+    return send(
+        new FailoverRequest.Heartbeat(
+            enrollment(host.name(), FailoverSettings.FOR_PODS),
+            host.id(),
+            1,
+            sequence.incrementAndGet(),
+            Intent.STAND_BY,
+            false,
+            true,
+            Optional.empty(),
+            Optional.empty(),
+            Optional.empty()));
+  }
+
   @Test
   void aPodPreventsTheDeletionUntilItsHostIsSilentAndDisconnected() throws Exception {
     var holder = new Client(Client.failoverId(1, env.random()), "holder");
-    var sequence = new AtomicLong();
-    eventually(() -> {
-      var heartbeat =
-          new FailoverRequest.Heartbeat(
-              enrollment(holder.name(), FailoverSettings.FOR_PODS),
-              holder.id(),
-              1,
-              sequence.incrementAndGet(),
-              Intent.STAND_BY,
-              false,
-              true,
-              Optional.empty(),
-              Optional.empty(),
-              Optional.empty());
-      assertThat(send(heartbeat).record().heldBy(holder.id())).isTrue();
-    });
-    var _ = send(new FailoverRequest.Enroll(enrollment("candidate", FailoverSettings.FOR_PODS)));
+    eventually(() -> assertThat(sendHeartbeat(holder).record().heldBy(holder.id())).isTrue());
+    var _ = sendHeartbeat(new Client(Client.failoverId(2, env.random()), "candidate"));
     var read = new FailoverRequest.Read(id.uuid());
 
     try (NbdDevice device = NbdDevice.attach(uri, CONFIG, holder, false, env)) {
@@ -122,8 +123,8 @@ class DeleteVolumeTest {
     assertRefused(FAILED_PRECONDITION, "--failover", this::delete);
     var _ = send(new FailoverRequest.Withdraw(id.uuid(), "standby"));
 
+    // A host of pods that is offline and has no lease is withdrawn at once.
     var _ = send(new FailoverRequest.Enroll(enrollment("former", FailoverSettings.FOR_PODS)));
-    var _ = send(new FailoverRequest.Withdraw(id.uuid(), "former"));
     NbdDevice.attach(uri, CONFIG, new Client(new UUID(7, 7), "manual"), false, env).close();
     assertRefused(FAILED_PRECONDITION, "attached on manual", this::delete);
   }
