@@ -107,7 +107,7 @@ public final class LogSetup extends ContextAwareBase implements Configurator {
       // These loggers report each attempt to reach a server whose name does not resolve, at least
       // once per second.
       context.getLogger("org.apache.zookeeper.ClientCnxnSocketNIO").setLevel(Level.OFF);
-      context.getLogger("org.apache.zookeeper.client.StaticHostProvider").setLevel(Level.OFF);
+      context.getLogger("org.apache.zookeeper.client.HostConnectionManager").setLevel(Level.OFF);
       if (Boolean.getBoolean(ZooKeeperCommand.SERVER_LOG_PROPERTY)) {
         context.getLogger("org.apache.zookeeper.server").setLevel(Level.WARN);
         // These loggers warn about each client that disconnects.

@@ -60,7 +60,7 @@ class LogSetupTest {
     "org.apache.zookeeper.ClientCnxn, WARNING",
     "org.apache.zookeeper.ClientCnxnSocketNIO, ERROR",
     "org.apache.zookeeper.ClientCnxnSocketNetty, ERROR",
-    "org.apache.zookeeper.client.StaticHostProvider, ERROR"
+    "org.apache.zookeeper.client.HostConnectionManager, ERROR"
   })
   void librariesAreQuietWhileZooKeeperIsUnreachable(String logger, System.Logger.Level level) {
     assertThat(getClass().getClassLoader().getResource(logger.replace('.', '/') + ".class"))
