@@ -89,7 +89,7 @@ class OtherClientsTest {
     Path oldest = Path.of(System.getProperty("client.jars"), "oldest");
 
     // As docs/java.md says, the embedded server needs a current ZooKeeper.
-    // So does RefusedHosts, which runs only in the server that the package ships.
+    // So do RefusedHosts and EnsembleMember, which run only in the server that the package ships.
     String keys = "org.apache.zookeeper.common.X509Util.";
     String config = "Lorg/apache/zookeeper/common/ZKConfig;";
     String text = "Ljava/lang/String;";
@@ -106,7 +106,8 @@ class OtherClientsTest {
             keys + "getSslKeystorePasswdPathProperty()" + text,
             keys + "getSslTruststorePasswdPathProperty()" + text,
             keys + "isClientHostnameVerificationEnabled(" + config + ")Z",
-            keys + "isServerHostnameVerificationEnabled(" + config + ")Z");
+            keys + "isServerHostnameVerificationEnabled(" + config + ")Z",
+            "org.apache.zookeeper.server.quorum.QuorumPeerConfig.getPurgeIntervalInMs()I");
   }
 
   private static List<String> results(String libraries, LocksRig rig) {
