@@ -157,7 +157,7 @@ public record AttachmentStateRecord(
     } catch (AccessDeniedException e) {
       return List.of();
     }
-    return all;
+    return List.copyOf(all);
   }
 
   /**

@@ -148,7 +148,7 @@ public record SuspendedAttachment(
         // The next rollback reports the record, which must not hide the problems of other arrays.
       }
     }
-    return found;
+    return List.copyOf(found);
   }
 
   /** Returns whether an array has a record, even a damaged one. */

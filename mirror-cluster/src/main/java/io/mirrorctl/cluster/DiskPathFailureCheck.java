@@ -2,6 +2,7 @@ package io.mirrorctl.cluster;
 
 import static com.google.common.collect.ImmutableSet.toImmutableSet;
 
+import com.google.common.collect.ImmutableSet;
 import com.google.common.collect.ImmutableSortedSet;
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
 import io.mirrorctl.cluster.MemberDiskPathProber.Reachability;
@@ -271,7 +272,7 @@ final class DiskPathFailureCheck {
         unreachableFromAll.add(number);
       }
     }
-    return unreachableFromAll;
+    return ImmutableSet.copyOf(unreachableFromAll);
   }
 
   /**

@@ -239,7 +239,7 @@ final class LostConnectionHandler {
         return List.of();
       }
     }
-    return all;
+    return List.copyOf(all);
   }
 
   private void abandon(List<TerminatedSession> all) {

@@ -386,11 +386,11 @@ public final class LockManager implements AutoCloseable {
     if (closed.get()) {
       throw new IOException("joining lockspace %s: this node has left the cluster".formatted(name));
     }
-    switch (awaitJoin(name, lockspaces.join(name, joining))) {
+    return switch (awaitJoin(name, lockspaces.join(name, joining))) {
       case JoinOutcome.Joined(Lockspace lockspace) -> {
         lockspace.removeUnused();
         lockspace.keepLocks();
-        return lockspace;
+        yield lockspace;
       }
       case JoinOutcome.Full(int members, int needTakeover) ->
           throw new LockspaceFullException(
@@ -402,7 +402,7 @@ public final class LockManager implements AutoCloseable {
                   .formatted(name, parameter, ours, theirs));
       case JoinOutcome.Halted(String reason) ->
           throw new IOException("lockspace %s: %s".formatted(name, reason));
-    }
+    };
   }
 
   private JoinOutcome awaitJoin(String name, CompletableFuture<JoinOutcome> join)

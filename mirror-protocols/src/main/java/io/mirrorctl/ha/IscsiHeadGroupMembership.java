@@ -85,7 +85,7 @@ public final class IscsiHeadGroupMembership implements Closeable {
                 new LockspaceSettings(MAX_HEADS, parameters),
                 new LockspaceListener() {}),
             what);
-    switch (outcome) {
+    return switch (outcome) {
       case JoinOutcome.Joined(Lockspace lockspace) -> {
         lockspace.removeUnused();
         var headGroup = new IscsiHeadGroupMembership(node, membership, lockspace);
@@ -94,7 +94,7 @@ public final class IscsiHeadGroupMembership implements Closeable {
         var _ =
             Await.uninterruptibly(
                 headGroup.luns.watch(headGroup::onLunsChanged), "watching the LUNs");
-        return headGroup;
+        yield headGroup;
       }
       case JoinOutcome.Mismatch(String parameter, String ours, String theirs) ->
           throw new IOException(
@@ -105,7 +105,7 @@ public final class IscsiHeadGroupMembership implements Closeable {
           throw new IOException(
               "%s: the group of iSCSI heads is full; it has %d nodes".formatted(what, members));
       case JoinOutcome.Halted(String reason) -> throw new IOException(what + ": " + reason);
-    }
+    };
   }
 
   private void handleViewChange() {

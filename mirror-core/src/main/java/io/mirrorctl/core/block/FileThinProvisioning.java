@@ -79,7 +79,7 @@ final class FileThinProvisioning implements ThinProvisioningOperations {
       if (Errno.EINVAL.is(data) || Errno.EOPNOTSUPP.is(data)) {
         // The allocation is unknown, so report everything as data.
         extents.add(new Extent(end - at, false, false));
-        return extents;
+        return List.copyOf(extents);
       }
       if (Errno.ENXIO.is(data)) {
         data = end; // The rest of the file is a hole.
@@ -97,7 +97,7 @@ final class FileThinProvisioning implements ThinProvisioningOperations {
         at = hole;
       }
     }
-    return extents;
+    return List.copyOf(extents);
   }
 
   private void checkSeek(long result, long at) throws DeviceException {

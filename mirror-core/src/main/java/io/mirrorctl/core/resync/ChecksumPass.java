@@ -144,7 +144,7 @@ final class ChecksumPass {
       batch.add(next);
       at = next.end();
     }
-    return batch;
+    return List.copyOf(batch);
   }
 
   private Optional<SectorRange> lookAhead(long from, long sectors) {

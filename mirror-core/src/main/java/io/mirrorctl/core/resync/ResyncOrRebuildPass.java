@@ -216,6 +216,6 @@ final class ResyncOrRebuildPass implements SyncThread.Action {
       }
       next = pass.next(next.get().end());
     }
-    return batch;
+    return List.copyOf(batch);
   }
 }

@@ -196,7 +196,7 @@ final class ScrubAction implements SyncThread.Action {
       batch.add(next);
       next = scrubbing.next(next.end());
     }
-    return batch;
+    return List.copyOf(batch);
   }
 
   private void recordOutcome(ScrubOutcome outcome) {

@@ -76,7 +76,7 @@ final class TargetLoginHandler implements IscsiTargetLookup {
                   .forEach(
                       target -> offer(target.record(), portalSet, name).ifPresent(offers::add)));
     }
-    return offers;
+    return List.copyOf(offers);
   }
 
   @Override

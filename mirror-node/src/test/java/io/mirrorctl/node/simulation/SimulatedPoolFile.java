@@ -437,7 +437,7 @@ final class SimulatedPoolFile {
       for (long done = 0; done < length; done += extents.getLast().length()) {
         extents.add(local().extents(offset + done, length - done).getFirst());
       }
-      return extents;
+      return List.copyOf(extents);
     }
 
     @Override

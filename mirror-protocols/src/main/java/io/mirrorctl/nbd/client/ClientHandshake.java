@@ -530,12 +530,12 @@ final class ClientHandshake {
       if (info.remaining() != expected) {
         throw new ProtocolViolation("received export information with an invalid length");
       }
-      if (type == NbdProtocolConstants.INFO_EXPORT) {
-        sizeAndFlags = Optional.of(info);
-      } else if (type == NbdProtocolConstants.INFO_BLOCK_SIZE) {
-        sizes = NegotiatedExport.sizesFor(info.getInt(), info.getInt(), info.getInt());
-      } else if (type == NbdProtocolConstants.INFO_DESCRIPTION) {
-        description = UTF_8.decode(info).toString();
+      switch (type) {
+        case NbdProtocolConstants.INFO_EXPORT -> sizeAndFlags = Optional.of(info);
+        case NbdProtocolConstants.INFO_BLOCK_SIZE ->
+            sizes = NegotiatedExport.sizesFor(info.getInt(), info.getInt(), info.getInt());
+        case NbdProtocolConstants.INFO_DESCRIPTION -> description = UTF_8.decode(info).toString();
+        default -> {}
       }
     }
     throw tooManyReplies();

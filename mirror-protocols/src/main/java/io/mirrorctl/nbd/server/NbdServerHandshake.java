@@ -508,28 +508,33 @@ final class NbdServerHandshake {
     }
     DiskFencingEnforcer fences = server.fences().get();
     try {
-      if (option == NbdProtocolConstants.OPT_IDENTIFY) {
-        var identity = new DiskClientIdentity.Member(data.identity());
-        data.requireEnd();
-        checkSameIdentity(identity);
-        fences.identify(identity.node());
-        client = identity;
-        replies.storageId(fences.storageId()).ack();
-      } else if (option == NbdProtocolConstants.OPT_CLAIM) {
-        DiskClientIdentity.Standalone identity = data.singleClient();
-        data.requireEnd();
-        checkSameIdentity(identity);
-        client = identity;
-        replies.ack();
-      } else if (option == NbdProtocolConstants.OPT_CUT) {
-        SessionId last = data.sessionId();
-        data.requireEnd();
-        fences.terminateSessions(requireNodeIdentity("a cut"), last);
-        replies.ack();
-      } else {
-        List<NodeIdentity> victims = data.identities();
-        fences.fence(requireNodeIdentity("a fence"), victims);
-        replies.ack();
+      switch (option) {
+        case NbdProtocolConstants.OPT_IDENTIFY -> {
+          var identity = new DiskClientIdentity.Member(data.identity());
+          data.requireEnd();
+          checkSameIdentity(identity);
+          fences.identify(identity.node());
+          client = identity;
+          replies.storageId(fences.storageId()).ack();
+        }
+        case NbdProtocolConstants.OPT_CLAIM -> {
+          DiskClientIdentity.Standalone identity = data.singleClient();
+          data.requireEnd();
+          checkSameIdentity(identity);
+          client = identity;
+          replies.ack();
+        }
+        case NbdProtocolConstants.OPT_CUT -> {
+          SessionId last = data.sessionId();
+          data.requireEnd();
+          fences.terminateSessions(requireNodeIdentity("a cut"), last);
+          replies.ack();
+        }
+        default -> {
+          List<NodeIdentity> victims = data.identities();
+          fences.fence(requireNodeIdentity("a fence"), victims);
+          replies.ack();
+        }
       }
     } catch (DiskFencingEnforcer.RefusedException e) {
       replies.error(NbdProtocolConstants.REP_ERR_POLICY, e.getMessage());

@@ -51,7 +51,7 @@ final class ArrayHolderFormatter {
                             : "move: from %s to %s".formatted(move.from(), move.to()),
                         HealthReportFormatter.time(move.time()),
                         move.reason())));
-    return lines;
+    return List.copyOf(lines);
   }
 
   /** Returns the keys for machine-readable output. */

@@ -122,7 +122,7 @@ final class DataDamageReportFormatter {
           .ifPresent(
               directory -> lines.add("the copies that were not chosen are saved in " + directory));
     }
-    return lines;
+    return List.copyOf(lines);
   }
 
   private static String describe(Kind kind) {

@@ -74,7 +74,7 @@ final class ScrubReportFormatter {
           .ifPresent(
               directory -> lines.add("the copies that were not chosen are saved in " + directory));
     }
-    return lines;
+    return List.copyOf(lines);
   }
 
   static CommandOutputReport of(Console console, String array, ConsistencyCheckResult result) {

@@ -62,7 +62,7 @@ final class SnapshotCheckFormatter {
     if (damaged > 0) {
       lines.add("damaged copies are repaired from the others; mirrorctl status shows the progress");
     }
-    return lines;
+    return List.copyOf(lines);
   }
 
   private static CommandOutputReport data(CheckedSnapshot snapshot) {

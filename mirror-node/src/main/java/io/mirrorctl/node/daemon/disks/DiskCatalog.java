@@ -3,6 +3,7 @@ package io.mirrorctl.node.daemon.disks;
 import static com.google.common.base.Suppliers.memoize;
 
 import com.google.common.collect.ImmutableList;
+import com.google.common.collect.ImmutableMap;
 import com.google.common.collect.Streams;
 import io.mirrorctl.cluster.reconcile.DesiredArray;
 import io.mirrorctl.core.array.ArrayException;
@@ -258,7 +259,7 @@ public record DiskCatalog(
                   .toList());
       Map<String, ProbeResult> seen = new LinkedHashMap<>();
       Streams.forEachPair(disks.stream(), scanner.probe(disks).stream(), seen::put);
-      return seen;
+      return ImmutableMap.copyOf(seen);
     }
 
     private ScannedDiskSet readSiblings() {

@@ -177,7 +177,7 @@ public final class DiskSearchPatterns {
       }
       names.removeIf(name -> AttachedDeviceDetector.HOST.dependsOnAttachment(name.toString()));
       names.sort(null);
-      return names;
+      return List.copyOf(names);
     } catch (IOException | DirectoryIteratorException e) {
       return List.of(); // The directory does not exist or is not readable.
     }

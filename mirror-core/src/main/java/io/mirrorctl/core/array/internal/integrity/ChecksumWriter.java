@@ -345,7 +345,7 @@ final class ChecksumWriter {
         table.cache(first + i, pages.get(i));
         onPageChange.accept(first + i);
       }
-      return drafts;
+      return List.copyOf(drafts);
     } finally {
       pageWriteLock.unlock();
     }

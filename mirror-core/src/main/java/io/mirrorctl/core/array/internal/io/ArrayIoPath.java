@@ -465,7 +465,7 @@ public final class ArrayIoPath {
         break;
       }
     }
-    return all;
+    return List.copyOf(all);
   }
 
   /**

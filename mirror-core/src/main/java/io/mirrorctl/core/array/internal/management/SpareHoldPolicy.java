@@ -1,5 +1,6 @@
 package io.mirrorctl.core.array.internal.management;
 
+import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.membership.SpareAssigner;
 import io.mirrorctl.core.env.Env;
@@ -87,7 +88,7 @@ final class SpareHoldPolicy implements SpareAssigner.Policy {
         roleFor(entry.disk(), set, held).ifPresent(held::add);
       }
     }
-    return held;
+    return ImmutableSet.copyOf(held);
   }
 
   private static Duration limitFor(DiskFailureHistory entry) {

@@ -199,7 +199,7 @@ public final class OwnershipClaimManager {
       throw ArrayException.refused(liveClaimMessage(other.get()))
           .withRemedy(ArrayException.Remedy.OPERATOR);
     }
-    return notices;
+    return List.copyOf(notices);
   }
 
   /**
