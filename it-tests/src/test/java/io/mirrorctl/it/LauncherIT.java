@@ -220,7 +220,7 @@ class LauncherIT {
     var output = mirrorctl("status").runUnchecked();
 
     assertThat(output.status()).isEqualTo(1);
-    assertThat(output.err()).contains("Maven was not found; install it").hasLineCount(1);
+    assertThat(output.err()).contains("Maven was not found; install Maven 3.10").hasLineCount(1);
   }
 
   @Test
