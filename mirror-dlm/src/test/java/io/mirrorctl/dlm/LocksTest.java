@@ -22,6 +22,7 @@ import java.lang.management.ManagementFactory;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.time.temporal.ChronoUnit;
+import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -338,7 +339,20 @@ class LocksTest {
         var outside = Locks.connect(rig.options("/jail/shop"));
         var _ = inside.acquire("x", EX, LONG)) {
       assertBusy(outside, "x", EX);
+      assertThat(watchedPaths(curator)).isNotEmpty();
     }
+    await().untilAsserted(() -> assertThat(watchedPaths(curator)).isEmpty());
+  }
+
+  /** Returns the paths whose watches the client would register again after a reconnection. */
+  private static List<Object> watchedPaths(CuratorFramework curator) throws Exception {
+    List<Object> paths = new ArrayList<>();
+    for (String name : List.of("getPersistentWatches", "getPersistentRecursiveWatches")) {
+      var method = ZooKeeper.class.getDeclaredMethod(name);
+      method.setAccessible(true);
+      paths.addAll((List<?>) method.invoke(curator.getZookeeperClient().getZooKeeper()));
+    }
+    return paths;
   }
 
   @Tag("slow")

@@ -91,22 +91,13 @@ class OtherClientsTest {
     // As docs/java.md says, the embedded server needs a current ZooKeeper.
     // So do RefusedHosts and EnsembleMember, which run only in the server that the package ships.
     String keys = "org.apache.zookeeper.common.X509Util.";
-    String config = "Lorg/apache/zookeeper/common/ZKConfig;";
-    String text = "Ljava/lang/String;";
+    String config = "(Lorg/apache/zookeeper/common/ZKConfig;)Ljavax/net/ssl/";
     assertThat(UnresolvedReferences.of(List.of(Env.class, Locks.class), oldest))
         .containsExactly(
             "io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper$Server.getClientPort()I",
-            keys + "allowReverseDnsLookup(" + config + ")Z",
-            keys
-                + "createTrustManager("
-                + text.repeat(3)
-                + "ZZZZZZ)Ljavax/net/ssl/X509TrustManager;",
-            keys + "getFipsMode(" + config + ")Z",
-            keys + "getPasswordFromConfigPropertyOrFile(" + config + text + text + ")" + text,
-            keys + "getSslKeystorePasswdPathProperty()" + text,
-            keys + "getSslTruststorePasswdPathProperty()" + text,
-            keys + "isClientHostnameVerificationEnabled(" + config + ")Z",
-            keys + "isServerHostnameVerificationEnabled(" + config + ")Z",
+            keys + "buildKeyManager" + config + "X509KeyManager;",
+            keys + "buildServerTrustManager" + config + "X509TrustManager;",
+            keys + "buildTrustManager" + config + "X509TrustManager;",
             "org.apache.zookeeper.server.quorum.QuorumPeerConfig.getPurgeIntervalInMs()I");
   }
 

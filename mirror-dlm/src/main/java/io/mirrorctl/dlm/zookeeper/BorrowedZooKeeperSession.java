@@ -156,11 +156,11 @@ final class BorrowedZooKeeperSession implements ZooKeeperSessionHandle {
     var watch = new ServerWatch(sessionId, znode);
     Set<Registration> own = watchers.removeAll(znode);
     synchronized (WATCH_USERS) {
+      // With a chroot, removeAllWatches of ZooKeeper 3.10 removes only the server's watch.
+      own.forEach(
+          one -> session.removeWatches(znode, one.watcher(), WatcherType.Any, true, IGNORED, null));
       if (WATCH_USERS.remove(watch, this) && !WATCH_USERS.containsKey(watch)) {
         session.removeAllWatches(znode, WatcherType.Any, true, IGNORED, null);
-      } else {
-        own.forEach(one ->
-            session.removeWatches(znode, one.watcher(), WatcherType.Any, true, IGNORED, null));
       }
     }
   }

@@ -13,14 +13,15 @@ import java.util.regex.Pattern;
  */
 record EnsembleConfiguration(long version, Set<String> members) {
   private static final String HOST = "(\\[[^]]+]|[^:;|\\[]+)";
+  private static final String ADDRESS = "(?:;(?:(?:" + HOST + ":)?(\\d+))?)?";
 
   /**
    * Matches a line such as {@code server.1=host:2888:3888:participant;0.0.0.0:2181}. The client
-   * address, which follows the semicolon, is optional.
+   * address after the first semicolon and the TLS address after a second one are optional.
    */
   private static final Pattern SERVER =
       Pattern.compile(
-          "^server\\.\\d+\\s*=\\s*" + HOST + ":\\d+:\\d+[^;]*(?:;(?:" + HOST + ":)?(\\d+))?\\s*$",
+          "^server\\.\\d+\\s*=\\s*" + HOST + ":\\d+:\\d+[^;\\n]*" + ADDRESS + ADDRESS + "\\s*$",
           Pattern.MULTILINE);
 
   private static final Pattern VERSION =
@@ -32,18 +33,20 @@ record EnsembleConfiguration(long version, Set<String> members) {
   /**
    * Parses a configuration, omitting the servers whose address is unusable for clients.
    *
-   * @param port the port that this client uses for all servers, or empty to use the ports that the
-   *     servers announce
+   * @param port the TLS port of the servers that announce none, or empty if this client uses no TLS
    * @param allowLoopback whether loopback addresses are usable
    */
   static EnsembleConfiguration parse(String text, Optional<String> port, boolean allowLoopback) {
     Set<String> members = new LinkedHashSet<>();
     Matcher server = SERVER.matcher(text);
     while (server.find()) {
+      Optional<String> securePort = port.map(_ -> server.group(5));
       Optional<String> clientHost =
-          Optional.ofNullable(server.group(2)).filter(host -> !isWildcard(host));
+          Optional.ofNullable(server.group(securePort.isPresent() ? 4 : 2))
+              .filter(host -> !isWildcard(host));
       String host = clientHost.orElse(server.group(1));
-      Optional<String> clientPort = port.or(() -> Optional.ofNullable(server.group(3)));
+      Optional<String> clientPort =
+          securePort.or(() -> port).or(() -> Optional.ofNullable(server.group(3)));
       if (clientPort.isPresent() && !isWildcard(host) && (allowLoopback || !isLoopback(host))) {
         members.add(host + ":" + clientPort.get());
       }

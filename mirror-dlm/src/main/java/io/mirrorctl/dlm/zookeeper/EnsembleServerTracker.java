@@ -126,8 +126,8 @@ final class EnsembleServerTracker {
   }
 
   /**
-   * Returns the TLS port, if TLS is used. The ensemble's configuration does not list the TLS port,
-   * so all servers are assumed to use the same one.
+   * Returns the TLS port, if TLS is used. The servers whose TLS port the configuration does not
+   * list are assumed to use the same one.
    */
   private Optional<String> securePort() {
     return options.tls().map(_ -> port(servers(configured).findFirst().orElseThrow()));

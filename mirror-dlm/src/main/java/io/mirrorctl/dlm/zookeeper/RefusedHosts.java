@@ -68,33 +68,14 @@ final class RefusedHosts {
   private static SSLContext context(X509Util keys) {
     var config = new ZKConfig();
     try (keys) {
-      KeyManager identity =
-          X509Util.createKeyManager(
-              config.getProperty(keys.getSslKeystoreLocationProperty()),
-              keys.getPasswordFromConfigPropertyOrFile(
-                  config,
-                  keys.getSslKeystorePasswdProperty(),
-                  keys.getSslKeystorePasswdPathProperty()),
-              config.getProperty(keys.getSslKeystoreTypeProperty()));
-      TrustManager usual =
-          X509Util.createTrustManager(
-              config.getProperty(keys.getSslTruststoreLocationProperty()),
-              keys.getPasswordFromConfigPropertyOrFile(
-                  config,
-                  keys.getSslTruststorePasswdProperty(),
-                  keys.getSslTruststorePasswdPathProperty()),
-              config.getProperty(keys.getSslTruststoreTypeProperty()),
-              config.getBoolean(keys.getSslCrlEnabledProperty()),
-              config.getBoolean(keys.getSslOcspEnabledProperty()),
-              keys.isServerHostnameVerificationEnabled(config),
-              keys.isClientHostnameVerificationEnabled(config),
-              keys.allowReverseDnsLookup(config),
-              X509Util.getFipsMode(config));
+      var trust =
+          new Trust(
+              (X509ExtendedTrustManager) keys.buildServerTrustManager(config),
+              (X509ExtendedTrustManager) keys.buildTrustManager(config),
+              subjects());
       SSLContext context = SSLContext.getInstance(TlsSettings.NEWEST_PROTOCOL);
       context.init(
-          new KeyManager[] {identity},
-          new TrustManager[] {new Trust((X509ExtendedTrustManager) usual, subjects())},
-          null);
+          new KeyManager[] {keys.buildKeyManager(config)}, new TrustManager[] {trust}, null);
       return context;
     } catch (GeneralSecurityException | X509Exception e) {
       throw new IllegalStateException("the TLS files of ZooKeeper cannot be used: " + e, e);
@@ -102,11 +83,16 @@ final class RefusedHosts {
   }
 
   private static final class Trust extends X509ExtendedTrustManager {
-    private final X509ExtendedTrustManager usual;
+    private final X509ExtendedTrustManager clients;
+    private final X509ExtendedTrustManager servers;
     private final List<X500Principal> refused;
 
-    Trust(X509ExtendedTrustManager usual, List<X500Principal> refused) {
-      this.usual = usual;
+    Trust(
+        X509ExtendedTrustManager clients,
+        X509ExtendedTrustManager servers,
+        List<X500Principal> refused) {
+      this.clients = clients;
+      this.servers = servers;
       this.refused = refused;
     }
 
@@ -120,43 +106,43 @@ final class RefusedHosts {
 
     @Override
     public X509Certificate[] getAcceptedIssuers() {
-      return usual.getAcceptedIssuers();
+      return clients.getAcceptedIssuers();
     }
 
     @Override
     public void checkClientTrusted(X509Certificate[] chain, String type, SSLEngine engine)
         throws CertificateException {
-      usual.checkClientTrusted(admitted(chain), type, engine);
+      clients.checkClientTrusted(admitted(chain), type, engine);
     }
 
     @Override
     public void checkClientTrusted(X509Certificate[] chain, String type, Socket socket)
         throws CertificateException {
-      usual.checkClientTrusted(admitted(chain), type, socket);
+      clients.checkClientTrusted(admitted(chain), type, socket);
     }
 
     @Override
     public void checkClientTrusted(X509Certificate[] chain, String type)
         throws CertificateException {
-      usual.checkClientTrusted(admitted(chain), type);
+      clients.checkClientTrusted(admitted(chain), type);
     }
 
     @Override
     public void checkServerTrusted(X509Certificate[] chain, String type, SSLEngine engine)
         throws CertificateException {
-      usual.checkServerTrusted(admitted(chain), type, engine);
+      servers.checkServerTrusted(admitted(chain), type, engine);
     }
 
     @Override
     public void checkServerTrusted(X509Certificate[] chain, String type, Socket socket)
         throws CertificateException {
-      usual.checkServerTrusted(admitted(chain), type, socket);
+      servers.checkServerTrusted(admitted(chain), type, socket);
     }
 
     @Override
     public void checkServerTrusted(X509Certificate[] chain, String type)
         throws CertificateException {
-      usual.checkServerTrusted(admitted(chain), type);
+      servers.checkServerTrusted(admitted(chain), type);
     }
   }
 }

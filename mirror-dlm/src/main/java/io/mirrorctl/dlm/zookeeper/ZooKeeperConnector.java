@@ -257,6 +257,8 @@ final class ZooKeeperConnector {
     var config = new ZKClientConfig();
     config.setProperty(ZKClientConfig.ENABLE_CLIENT_SASL_KEY, Boolean.toString(options.sasl()));
     config.setProperty(ZKClientConfig.DISABLE_AUTO_WATCH_RESET, "false");
+    // A name can stand for several servers, and the first of them may be down.
+    config.setProperty(ZKClientConfig.ZOOKEEPER_SHUFFLE_DNS_RESPONSE, "true");
     config.setProperty(ZKClientConfig.JUTE_MAXBUFFER, Integer.toString(MAX_RESPONSE_BYTES));
     config.setProperty(ZKClientConfig.SECURE_CLIENT, Boolean.toString(options.tls().isPresent()));
     if (options.tls().isPresent()) {

@@ -42,6 +42,21 @@ class EnsembleConfigurationTest {
   }
 
   @Test
+  void serversMayAnnounceTheirTlsAddresses() {
+    String text =
+        """
+        server.1=zk1:2888:3888:participant;0.0.0.0:2181;0.0.0.0:2282
+        server.2=zk2:2888:3888:participant;;10.1.0.2:2283
+        server.3=zk3:2888:3888:participant;2181
+        """;
+
+    assertThat(EnsembleConfiguration.parse(text, Optional.of("2281"), false).members())
+        .containsExactly("zk1:2282", "10.1.0.2:2283", "zk3:2281");
+    assertThat(EnsembleConfiguration.parse(text, Optional.empty(), false).members())
+        .containsExactly("zk1:2181", "zk3:2181");
+  }
+
+  @Test
   void anInvalidConfigurationYieldsNoServers() {
     var configuration =
         EnsembleConfiguration.parse("server.x=;;\nversion=", Optional.empty(), true);

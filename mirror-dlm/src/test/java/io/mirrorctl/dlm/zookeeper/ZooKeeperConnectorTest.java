@@ -96,6 +96,12 @@ class ZooKeeperConnectorTest {
   }
 
   @Test
+  void allAddressesOfANameAreTried() throws Exception {
+    var config = ZooKeeperConnector.config(ZooKeeperOptions.of("ensemble:2181", "/root"));
+    assertThat(config.isShuffleDnsResponseEnabled()).isTrue();
+  }
+
+  @Test
   void serversThatCannotBeReachedAreNamedWithTheirReason() {
     assertThat(
             refusal(
