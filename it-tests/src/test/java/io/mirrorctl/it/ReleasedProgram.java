@@ -3,6 +3,7 @@ package io.mirrorctl.it;
 import static java.nio.file.StandardOpenOption.CREATE;
 import static java.nio.file.StandardOpenOption.WRITE;
 import static java.util.Objects.requireNonNullElse;
+import static java.util.stream.Collectors.joining;
 
 import com.google.common.io.MoreFiles;
 import io.mirrorctl.core.block.HostPrerequisites;
@@ -24,6 +25,11 @@ final class ReleasedProgram {
 
   private static final Path CHECKOUT = Path.of("..").toAbsolutePath().normalize();
 
+  /** Release 0.6 does not compile with a later ZooKeeper, so Maven copies its version here. */
+  private static final Path ZOOKEEPER = Path.of("target/released-zookeeper");
+
+  private static final String ZOOKEEPER_VERSION = "3.9.6";
+
   private final Path directory;
 
   private ReleasedProgram(Path directory) {
@@ -38,7 +44,8 @@ final class ReleasedProgram {
   static ReleasedProgram of(String commit) throws IOException {
     HostPrerequisites.requirePrograms("git", "tar");
     // The result depends on the libraries, whose paths contain their versions.
-    String name = "%s-%08x".formatted(commit, (Runtime.version() + libraries()).hashCode());
+    int inputs = (Runtime.version() + currentLibraries() + ZOOKEEPER_VERSION).hashCode();
+    String name = "%s-%08x".formatted(commit, inputs);
     String parent = requireNonNullElse(System.getenv("RELEASED_PROGRAMS"), "target/released");
     Path directory = Path.of(parent, name).toAbsolutePath();
     var program = new ReleasedProgram(directory);
@@ -67,6 +74,8 @@ final class ReleasedProgram {
     Path archive = directory.resolve("sources.tar");
     Tool.of("git", "-C", CHECKOUT, "archive", "-o", archive, commit).run();
     Tool.of("tar", "-xf", archive, "-C", sources).run();
+    // The class data archive needs jars that outlive this build.
+    Tool.of("cp", "-rT", ZOOKEEPER, directory.resolve("zookeeper")).run();
     List<Path> files = new ArrayList<>();
     for (Path module : list(sources)) {
       Path main = module.resolve("src/main");
@@ -128,8 +137,15 @@ final class ReleasedProgram {
     }
   }
 
-  /** Returns the class path of the current release's libraries, without its own classes. */
-  static String libraries() {
+  /** Returns the class path of the libraries, in which the release's ZooKeeper comes first. */
+  private String libraries() {
+    return Stream.of("zookeeper", "zookeeper-jute")
+            .map(jar -> "%s/zookeeper/%s-%s.jar:".formatted(directory, jar, ZOOKEEPER_VERSION))
+            .collect(joining())
+        + currentLibraries();
+  }
+
+  private static String currentLibraries() {
     return String.join(
         File.pathSeparator,
         Arrays.stream(Jvm.classPath().split(File.pathSeparator))
