@@ -81,13 +81,17 @@ class DeleteVolumeTest {
   }
 
   private FailoverView sendHeartbeat(Client host) throws Exception {
+    return sendHeartbeat(host, Intent.STAND_BY);
+  }
+
+  private FailoverView sendHeartbeat(Client host, Intent intent) throws Exception {
     return send(
         new FailoverRequest.Heartbeat(
             enrollment(host.name(), FailoverSettings.FOR_PODS),
             host.id(),
             1,
             sequence.incrementAndGet(),
-            Intent.STAND_BY,
+            intent,
             false,
             true,
             Optional.empty(),
@@ -123,8 +127,9 @@ class DeleteVolumeTest {
     assertRefused(FAILED_PRECONDITION, "--failover", this::delete);
     var _ = send(new FailoverRequest.Withdraw(id.uuid(), "standby"));
 
-    // A host of pods that is offline and has no lease is withdrawn at once.
     var _ = send(new FailoverRequest.Enroll(enrollment("former", FailoverSettings.FOR_PODS)));
+    var former = new Client(Client.failoverId(1, env.random()), "former");
+    var _ = sendHeartbeat(former, Intent.WITHDRAW);
     NbdDevice.attach(uri, CONFIG, new Client(new UUID(7, 7), "manual"), false, env).close();
     assertRefused(FAILED_PRECONDITION, "attached on manual", this::delete);
   }
