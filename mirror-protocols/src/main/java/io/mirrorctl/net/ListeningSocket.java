@@ -27,7 +27,6 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
-import java.util.concurrent.locks.ReentrantLock;
 import jdk.net.ExtendedSocketOptions;
 import org.jspecify.annotations.Nullable;
 
@@ -44,7 +43,7 @@ public final class ListeningSocket implements Closeable {
   private static final int SOCKET_BUFFER = 1 << 20;
 
   private final ServerSocketChannel socket;
-  private final ReentrantLock accepting = new ReentrantLock();
+  private final Object accepting = new Object();
   private final Endpoint address;
   private final List<AddressRange> allowed;
   private final boolean inherited;
@@ -286,11 +285,8 @@ public final class ListeningSocket implements Closeable {
   /** Waits for the next connection. */
   private SocketChannel accept() throws IOException {
     SocketChannel accepted;
-    accepting.lock();
-    try {
+    synchronized (accepting) {
       accepted = socket.accept();
-    } finally {
-      accepting.unlock();
     }
     try {
       if (address instanceof Endpoint.Tcp) {
@@ -325,9 +321,9 @@ public final class ListeningSocket implements Closeable {
       InheritedSocket.close(socket);
     } else {
       socket.close(); // InheritedSocket would warn about descriptors that have other purposes.
-      // The kernel keeps listening until a thread that was blocked in accept has returned.
-      accepting.lock();
-      accepting.unlock();
+      synchronized (accepting) {
+        // The kernel keeps listening until a thread that was blocked in accept has returned.
+      }
     }
     if (address instanceof Endpoint.Unix unix && fileKey != null) {
       try {

@@ -20,6 +20,8 @@ import io.mirrorctl.nbd.client.FailoverClient;
 import io.mirrorctl.nbd.client.NbdClientConfig;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.nbd.failover.FailoverCommands;
+import io.mirrorctl.nbd.failover.FailoverRecord.Cause;
+import io.mirrorctl.nbd.failover.FailoverRecord.Reason;
 import io.mirrorctl.nbd.failover.FailoverRequest;
 import io.mirrorctl.nbd.failover.FailoverRequest.Intent;
 import io.mirrorctl.nbd.failover.FailoverSettings;
@@ -85,6 +87,8 @@ class DeleteVolumeTest {
   }
 
   private FailoverView sendHeartbeat(Client host, Intent intent) throws Exception {
+    var release =
+        Optional.of(new Reason(Cause.STOP, "the pod ended")).filter(_ -> intent == Intent.WITHDRAW);
     return send(
         new FailoverRequest.Heartbeat(
             enrollment(host.name(), FailoverSettings.FOR_PODS),
@@ -96,7 +100,7 @@ class DeleteVolumeTest {
             true,
             Optional.empty(),
             Optional.empty(),
-            Optional.empty()));
+            release));
   }
 
   @Test
