@@ -54,7 +54,6 @@
               <goal>exec</goal>
             </goals>
             <configuration>
-              <!-- The generator runs in a separate process, because Maven's own JVM may be too old. -->
               <executable>${java.home}/bin/java</executable>
               <arguments>
                 <argument>-classpath</argument>

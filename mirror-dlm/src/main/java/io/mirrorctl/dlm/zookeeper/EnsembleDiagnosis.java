@@ -292,6 +292,7 @@ final class EnsembleDiagnosis {
   private Finding probeOverTls(Socket socket, InetSocketAddress address, Query query)
       throws IOException, X509Exception {
     try (var util = new ClientX509Util()) {
+      // The context is created again below, because its accessor differs between client versions.
       SSLContextAndOptions tls = util.createSSLContextAndOptions(config);
       try (var sample = tls.createSSLSocket();
           var secure =
