@@ -339,7 +339,7 @@ public enum ProblemCode {
       Scope.NODE,
       null,
       "The pools hold the snapshots of a replica whose record is missing or unreadable. It receives no more.",
-      "Set the replica up again with a new grant, or confirm its end with `replicate VOLUME --forget`."),
+      "Set the replica up again with a new grant and `--force`, or confirm its end with `replicate VOLUME --forget`."),
   STATE_SPACE_LOW(
       Severity.WARNING,
       Scope.NODE,

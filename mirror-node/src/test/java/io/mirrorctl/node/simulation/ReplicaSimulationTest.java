@@ -14,6 +14,7 @@ import io.mirrorctl.volume.replica.ReplicaReport;
 import io.mirrorctl.volume.replica.ReplicaReport.State;
 import io.mirrorctl.volume.restore.VolumeCopies;
 import io.mirrorctl.volume.state.ReplicaIds;
+import io.mirrorctl.volume.state.SnapshotPolicy;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
@@ -40,6 +41,7 @@ class ReplicaSimulationTest {
 
   private static final int BLOCKS = 32;
   private static final int OVERHEAD = 2000;
+  private static final SnapshotPolicy MONTHLY = SnapshotPolicy.parse("monthly=12");
 
   private SimulatedSites sites;
   private SimulatedVolumes main;
@@ -186,19 +188,109 @@ class ReplicaSimulationTest {
     sites.transfer(remote, data);
   }
 
-  @Test
-  void aReplicaThatHasLostItsRecordContinuesItsHistory() throws IOException {
-    startAndFollow();
-    sites.transfer(remote, data);
+  private void loseTheRecord() throws IOException {
     remote.stopNodes();
     try (Stream<Path> files = Files.walk(remote.stateDirectory(1))) {
       Files.delete(files.filter(file -> file.endsWith("replica-v.json")).findFirst().orElseThrow());
     }
     remote.startNodes();
     assertThat(states(remote)).containsExactly(State.LOST);
+  }
+
+  private void keep(SnapshotPolicy policy) throws IOException {
+    remote.execute(node -> node.volumes().replicas().keep("v", policy, false).orElseThrow());
+  }
+
+  private void forget() throws IOException {
+    remote.execute(node -> node.volumes().replicas().forget("v"));
+  }
+
+  private Optional<SnapshotPolicy> scheduleOfRemote() throws IOException {
+    return remote.call(remote.anyNode(), node -> node.volumes().schedules().refresh()).stream()
+        .flatMap(status -> status.policy().stream())
+        .findFirst();
+  }
+
+  @Test
+  void thePolicyOutlastsTheEndOfAReplication() throws IOException {
+    startAndFollow();
+    keep(MONTHLY);
+    forget();
+    sites.follow(remote, false);
+    sites.transfer(remote, data);
+    forget();
+
+    sites.promote(remote, true);
+
+    assertThat(scheduleOfRemote()).hasValue(MONTHLY);
+  }
+
+  @Test
+  void aPolicyCanBeSetBeforeAReplicaWithoutARecordContinues() throws IOException {
+    startAndFollow();
+    loseTheRecord();
+
+    keep(MONTHLY);
+    assertThatThrownBy(() -> sites.follow(remote, false)).hasMessageContaining(MONTHLY.toString());
+    sites.follow(remote, true);
+    sites.promote(remote, true);
+
+    assertThat(scheduleOfRemote()).hasValue(MONTHLY);
+  }
+
+  @Test
+  void aPromotionGuessesNoPolicyAfterTheLossOfTheRecord() throws IOException {
+    startAndFollow();
+    loseTheRecord();
+
+    sites.promote(remote, true);
+
+    assertThat(scheduleOfRemote()).isEmpty();
+  }
+
+  @Test
+  void aRecreatedSourceCannotDisplaceTheHistoryOfAnEndedReplica() throws IOException {
+    startAndFollow();
+    forget();
+    main.delete("v");
+    sites.create("v");
+
+    assertThatThrownBy(() -> sites.follow(remote, false))
+        .hasMessageContaining("has followed another volume");
+  }
+
+  @Test
+  void aDemotedVolumeAndItsReplicaHaveOnePolicy() throws IOException {
+    startAndFollow();
+    keep(SnapshotPolicy.parse("hourly=1"));
+    sites.promote(remote, true);
+    remote.execute(
+        node -> node.volumes().schedules().set("v", SnapshotPolicy.parse("hourly=5"), false));
+    sites.demote(remote);
+    sites.follow(remote, false);
+
+    for (int hour = 0; hour < 2; hour++) {
+      sites.setCut(true);
+      main.run(Duration.ofHours(1));
+      sites.setCut(false);
+      sites.transfer(remote, data);
+    }
+    remote.run(Duration.ofSeconds(5));
+    assertThat(sites.snapshots(remote)).contains("replica-1");
+
+    keep(MONTHLY);
+    assertThat(scheduleOfRemote()).hasValue(MONTHLY);
+  }
+
+  @Test
+  void aReplicaThatHasLostItsRecordContinuesItsHistory() throws IOException {
+    startAndFollow();
+    sites.transfer(remote, data);
+    loseTheRecord();
     data = sites.write(main, 0, 1);
 
-    sites.follow(remote, false);
+    assertThatThrownBy(() -> sites.follow(remote, false)).hasMessageContaining("was lost");
+    sites.follow(remote, true);
     remote.run(Duration.ofSeconds(70));
 
     assertThat(

@@ -114,7 +114,7 @@ record Promotions(
               one.role() == ReplicaView.Role.PROMOTED
                   && one.received().size() == one.snapshots().size())
           .isPresent()) {
-        continuePolicy(volume.get(), replica); // The promotion may have been interrupted.
+        continuePolicy(volume.get()); // The promotion may have been interrupted.
       }
       return new Replicas.Promoted(volume.get(), false, Optional.empty(), Optional.empty());
     }
@@ -317,23 +317,25 @@ record Promotions(
     int members = replica.map(one -> one.pools().size()).orElse(snapshot.copies().size());
     VolumeRecord volume =
         context.copies().continueSeries(snapshot, Math.max(1, members), progress).record();
-    WorkState.CONTINUES.ifFails(() -> continuePolicy(volume, replica));
+    WorkState.CONTINUES.ifFails(() -> continuePolicy(volume));
     return new Replicas.Promoted(volume, true, Optional.of(snapshot.record()), Optional.empty());
   }
 
-  /** Gives a volume without a schedule the policy of its replica. */
+  /**
+   * Gives a volume without a schedule the policy of its replica. If that policy was lost, nothing
+   * expires until the operator sets one.
+   */
   @CanIgnoreReturnValue
-  private boolean continuePolicy(VolumeRecord volume, Optional<ReplicaView> replica)
-      throws IOException {
-    String keep =
-        replica.map(one -> one.record().settings()).orElse(ReplicaRecord.Settings.DEFAULT).keep();
+  private boolean continuePolicy(VolumeRecord volume) throws IOException {
     return context
         .records()
         .locked(_ -> {
-          if (!context.records().readSchedules().containsKey(volume.uuid())) {
-            context
-                .records()
-                .setSchedule(volume.uuid(), Optional.of(new ScheduleRecord(keep, context.now())));
+          ReplicaRecord replica = context.records().readReplication().replicas().get(volume.name());
+          if (replica != null
+              && !replica.source().equals(ReplicaRecord.Source.NONE)
+              && !context.records().readSchedules().containsKey(volume.uuid())) {
+            var schedule = new ScheduleRecord(replica.settings().keep(), context.now());
+            context.records().setSchedule(volume.uuid(), Optional.of(schedule));
           }
           return true;
         });

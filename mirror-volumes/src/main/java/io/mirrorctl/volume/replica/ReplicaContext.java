@@ -73,6 +73,23 @@ record ReplicaContext(
     return record.map(one -> view(name, one, all));
   }
 
+  /** Works like {@link #refresh}, but also finds the history of a replica that has ended. */
+  Optional<ReplicaView> refreshHistory(String name) throws IOException {
+    Optional<ReplicaView> active = refresh(name);
+    List<SnapshotInfo> all = snapshots.list();
+    return active.isPresent() ? active : history(name, all).map(one -> view(name, one, all));
+  }
+
+  /** Returns the record of a name that has received snapshots, or a substitute for a lost one. */
+  Optional<ReplicaRecord> history(String name, List<SnapshotInfo> all) throws IOException {
+    Optional<SnapshotRecord> newest = Replicas.newestReceived(name, all).map(SnapshotInfo::record);
+    if (newest.isEmpty()) {
+      return Optional.empty();
+    }
+    return Optional.ofNullable(latest().replicas().get(name))
+        .or(() -> newest.map(one -> ReplicaRecord.unknown(one.array(), ReplicaIds.numberOf(one))));
+  }
+
   /**
    * Changes the record of a replica that still follows the same volume into the same series.
    *

@@ -312,6 +312,12 @@ final class ReplicaReconciler {
         .toList();
   }
 
+  private SnapshotPolicy policyOf(ReplicaView replica) {
+    return replica
+        .schedule(context.records().schedules())
+        .orElse(replica.record().settings().policy());
+  }
+
   /** Decides again before each deletion, because the policy and the pools can change meanwhile. */
   private void prune(String name) throws IOException {
     Set<UUID> tried = new HashSet<>();
@@ -319,7 +325,7 @@ final class ReplicaReconciler {
       Optional<SnapshotRecord> next =
           context.refresh(name).stream()
               .filter(replica -> replica.role() == ReplicaView.Role.FOLLOWING)
-              .flatMap(replica -> expired(replica, replica.record().settings().policy()).stream())
+              .flatMap(replica -> expired(replica, policyOf(replica)).stream())
               .filter(one -> !tried.contains(one.uuid()))
               .findFirst();
       if (next.isEmpty()) {

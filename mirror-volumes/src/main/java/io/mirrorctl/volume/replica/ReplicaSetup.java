@@ -114,12 +114,14 @@ record ReplicaSetup(ReplicaContext context, ReplicaSource sources, ReplicaReconc
     boolean isNew = before.filter(old -> old.source().array().equals(source.array())).isEmpty();
     if (isNew) {
       checkName(name, volume, source);
-      checkReplaceable(name, before, options.force());
+      if (!options.force()) {
+        checkKeepsHistory(name, before.isPresent() ? before : context.history(name, all), source);
+      }
     }
     UUID series = seriesOf(name, volume, before, all);
     boolean isPromoted = volume.filter(one -> !context.volumes().isDemoted(one.uuid())).isPresent();
     long dataBytes = options.source().isPresent() ? probe(source, isPromoted) : 0;
-    ReplicaView fresh = context.view(name, ReplicaRecord.ended(series, 0), all);
+    ReplicaView fresh = context.view(name, ReplicaRecord.unknown(series, 0), all);
     boolean isFirst = isNew && fresh.received().isEmpty() && volume.isEmpty();
     List<UUID> pools =
         before.isPresent()
@@ -139,7 +141,7 @@ record ReplicaSetup(ReplicaContext context, ReplicaSource sources, ReplicaReconc
                   .filter(one -> one.series().equals(series))
                   .map(one -> one.handover().sinceNumber())
                   .orElse(volume.isPresent() ? fresh.lastNumber() : 0);
-          Settings old = active.map(ReplicaRecord::settings).orElse(Settings.DEFAULT);
+          Settings old = stored.map(ReplicaRecord::settings).orElse(Settings.DEFAULT);
           return Optional.of(
               new ReplicaRecord(
                   source,
@@ -185,10 +187,8 @@ record ReplicaSetup(ReplicaContext context, ReplicaSource sources, ReplicaReconc
                     "another command has just changed %s; try again".formatted(name));
               }
               Replication before = context.records().readReplication();
-              int needed =
-                  before
-                      .with(name, change.apply(before.replica(name)).orElseThrow())
-                      .maxSnapshots();
+              Optional<ReplicaRecord> stored = Optional.ofNullable(before.replicas().get(name));
+              int needed = before.with(name, change.apply(stored).orElseThrow()).maxSnapshots();
               if (needed > before.maxSnapshots()) {
                 checkBudget(needed, current);
               }
@@ -217,14 +217,19 @@ record ReplicaSetup(ReplicaContext context, ReplicaSource sources, ReplicaReconc
     }
   }
 
-  private static void checkReplaceable(String name, Optional<ReplicaRecord> before, boolean force)
+  private static void checkKeepsHistory(String name, Optional<ReplicaRecord> known, Source source)
       throws ArrayException {
-    if (before.isPresent() && !force) {
-      throw ArrayException.refused(
-              "%s follows another volume, %s, whose snapshots would expire as new ones arrive; use another name, or add --force"
-                  .formatted(name, before.get().source()))
-          .offering(ArrayException.Option.FORCE);
+    if (known.isEmpty() || known.get().source().array().equals(source.array())) {
+      return;
     }
+    ReplicaRecord old = known.get();
+    throw ArrayException.refused(
+            old.source().equals(Source.NONE)
+                ? "the record of %1$s was lost, so it is unknown whether its snapshots are from %2$s. They will expire under the policy %3$s, unless you first run mirrorctl snapshot %1$s --keep POLICY; to continue, add --force"
+                    .formatted(name, source, old.settings().keep())
+                : "%s %s another volume, %s, whose snapshots would expire as new ones arrive; use another name, or add --force"
+                    .formatted(name, old.hasEnded() ? "has followed" : "follows", old.source()))
+        .offering(ArrayException.Option.FORCE);
   }
 
   /** Continues the history under a name, even if its record has been lost. */
@@ -288,7 +293,11 @@ record ReplicaSetup(ReplicaContext context, ReplicaSource sources, ReplicaReconc
   Optional<List<SnapshotRecord>> keep(String name, SnapshotPolicy policy, boolean dryRun)
       throws IOException {
     Optional<ReplicaView> found =
-        context.refresh(name).filter(one -> one.volume().isEmpty() || one.demoted().orElse(false));
+        context
+            .refreshHistory(name)
+            .filter(one ->
+                one.volume().isEmpty()
+                    || (one.demoted().orElse(false) && !one.record().hasEnded()));
     if (found.isEmpty()) {
       return Optional.empty();
     }
@@ -302,24 +311,35 @@ record ReplicaSetup(ReplicaContext context, ReplicaSource sources, ReplicaReconc
           name,
           found.get().volume(),
           stored ->
-              stored.map(now -> {
-                Settings old = now.settings();
-                return now.with(
-                    new Settings(
-                        old.intervalMillis(),
-                        old.maxBytesPerSecond(),
-                        policy.toString(),
-                        old.pools()));
-              }));
+              stored
+                  .or(() -> found.map(ReplicaView::record))
+                  .map(now -> now.with(now.settings().with(policy))));
+      replaceSchedule(found.get(), policy);
     }
     return Optional.of(reconciler.expired(found.get(), policy));
+  }
+
+  /** The schedule of a demoted volume takes precedence, so it must not keep the old policy. */
+  private void replaceSchedule(ReplicaView replica, SnapshotPolicy policy) throws IOException {
+    var schedule = new ScheduleRecord(policy.toString(), context.now());
+    boolean _ =
+        context
+            .records()
+            .locked(_ -> {
+              if (replica.schedule(context.records().readSchedules()).isPresent()) {
+                context
+                    .records()
+                    .setSchedule(replica.volume().orElseThrow().uuid(), Optional.of(schedule));
+              }
+              return true;
+            });
   }
 
   /** Implements {@link Replicas#forget}. */
   void forget(String name) throws IOException {
     List<SnapshotInfo> all = context.snapshots().refresh();
     Replication before = context.latest();
-    Optional<SnapshotRecord> history = Replicas.newestReceived(name, all).map(SnapshotInfo::record);
+    Optional<ReplicaRecord> history = context.history(name, all);
     Set<UUID> arrays =
         Stream.concat(
                 context.records().latest().named(name).stream().map(VolumeRecord::uuid),
@@ -341,15 +361,7 @@ record ReplicaSetup(ReplicaContext context, ReplicaSource sources, ReplicaReconc
     }
     context
         .records()
-        .updateReplica(
-            name,
-            stored ->
-                history.map(newest ->
-                    ReplicaRecord.ended(
-                        newest.array(),
-                        stored
-                            .map(old -> old.handover().sinceNumber())
-                            .orElse(ReplicaIds.numberOf(newest)))));
+        .updateReplica(name, stored -> history.map(known -> stored.orElse(known).ended()));
     before.replica(name).ifPresent(old -> context.discard(name, old.transfers()));
     for (UUID array : arrays) {
       context.records().updateSource(array, _ -> Optional.empty());

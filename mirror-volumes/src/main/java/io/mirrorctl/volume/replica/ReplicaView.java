@@ -4,12 +4,15 @@ import com.google.common.collect.ImmutableList;
 import com.google.common.collect.Iterables;
 import io.mirrorctl.volume.state.ReplicaIds;
 import io.mirrorctl.volume.state.ReplicaRecord;
+import io.mirrorctl.volume.state.ScheduleRecord;
 import io.mirrorctl.volume.state.SnapshotInfo;
+import io.mirrorctl.volume.state.SnapshotPolicy;
 import io.mirrorctl.volume.state.SnapshotRecord;
 import io.mirrorctl.volume.state.VolumeFile;
 import io.mirrorctl.volume.state.VolumeRecord;
 import java.util.Comparator;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
 
@@ -55,7 +58,8 @@ record ReplicaView(
   }
 
   boolean isSameReplica(ReplicaRecord other) {
-    return other.source().array().equals(record.source().array())
+    return !other.hasEnded()
+        && other.source().array().equals(record.source().array())
         && other.series().equals(record.series());
   }
 
@@ -118,6 +122,17 @@ record ReplicaView(
     return volume
         .map(own -> own.memberFiles().stream().map(VolumeFile::pool).distinct().toList())
         .orElse(record.settings().pools());
+  }
+
+  /**
+   * Returns the policy of the volume's schedule, unless that is off. It replaces the replica's own
+   * policy, so that a switch between the sites changes nothing about what is kept.
+   */
+  Optional<SnapshotPolicy> schedule(Map<UUID, ScheduleRecord> schedules) {
+    return volume
+        .map(own -> schedules.get(own.uuid()))
+        .map(ScheduleRecord::policy)
+        .filter(policy -> !policy.isOff());
   }
 
   /** Returns the interval, which is longer than the chosen one if the source needs that. */

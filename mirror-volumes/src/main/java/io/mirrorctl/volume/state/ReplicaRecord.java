@@ -20,12 +20,12 @@ public record ReplicaRecord(
   /**
    * The volume that is followed.
    *
-   * @param grant the secret with which the source is reached
+   * @param grant the secret with which the source is reached; empty once the replication has ended
    * @param site the name of its cluster or host
    */
   public record Source(String grant, String site, String volume, UUID array) {
 
-    /** The source of a replication that an operator has ended. */
+    /** The source of a history whose record was lost. */
     public static final Source NONE = new Source("", "", "", new UUID(0, 0));
 
     public Source {
@@ -61,6 +61,10 @@ public record ReplicaRecord(
 
     public SnapshotPolicy policy() {
       return SnapshotPolicy.parse(keep);
+    }
+
+    public Settings with(SnapshotPolicy policy) {
+      return new Settings(intervalMillis, maxBytesPerSecond, policy.toString(), pools);
     }
   }
 
@@ -139,8 +143,8 @@ public record ReplicaRecord(
     requireNonNull(handover);
   }
 
-  /** Returns the record that keeps the snapshots of an ended replication from counting as lost. */
-  public static ReplicaRecord ended(UUID series, long sinceNumber) {
+  /** Returns a record for snapshots whose source and settings are unknown. */
+  public static ReplicaRecord unknown(UUID series, long sinceNumber) {
     return new ReplicaRecord(
         Source.NONE,
         series,
@@ -149,8 +153,18 @@ public record ReplicaRecord(
         Handover.since(sinceNumber, 0, false));
   }
 
+  /** Returns this record without its secret. It still says whose snapshots are kept, and which. */
+  public ReplicaRecord ended() {
+    return new ReplicaRecord(
+        new Source("", source.site(), source.volume(), source.array()),
+        series,
+        settings,
+        Transfers.NONE,
+        Handover.since(handover.sinceNumber(), 0, false));
+  }
+
   public boolean hasEnded() {
-    return source.equals(Source.NONE);
+    return source.grant().isEmpty();
   }
 
   public ReplicaRecord with(Settings next) {

@@ -109,7 +109,7 @@ public final class ReplicateCommand extends NodeSubcommand {
   @Option(
       names = "--force",
       description =
-          "With --from, follow another volume than before. The earlier snapshots then expire.")
+          "With --from, accept a volume that may not be the earlier one. The old snapshots then expire.")
   private boolean force;
 
   @Option(

@@ -75,7 +75,8 @@ final class ReplicaHealthCheck {
             "",
             volume,
             "The record of the replica %s was lost, so it receives no snapshots".formatted(volume))
-        .advice("Set it up again with a new grant. It then continues from its snapshots.")
+        .advice(
+            "Set it up again with a new grant and --force. It then continues from its snapshots.")
         .fallback(
             "If you no longer want the replica, run:", "mirrorctl replicate %s --forget", volume);
   }
