@@ -82,13 +82,15 @@ public record BlankDeviceFormatter(String type) {
 
   /**
    * Returns the command that formats a device. By default, mkfs first discards the whole device,
-   * which can take hours on a large array and frees nothing on a blank one.
+   * which can take hours on a large array and frees nothing on a blank one. It must also be quiet,
+   * because its output is a pipe: if this process is killed, a progress message would kill mkfs
+   * too.
    */
-  private String[] mkfsCommand(String device) {
+  String[] mkfsCommand(String device) {
     String program = "mkfs." + type;
     return switch (type) {
-      case "ext2", "ext3", "ext4" -> new String[] {program, "-E", "nodiscard", device};
-      case "xfs", "btrfs" -> new String[] {program, "-K", device};
+      case "ext2", "ext3", "ext4" -> new String[] {program, "-q", "-E", "nodiscard", device};
+      case "xfs", "btrfs" -> new String[] {program, "-q", "-K", device};
       default -> new String[] {program, device};
     };
   }

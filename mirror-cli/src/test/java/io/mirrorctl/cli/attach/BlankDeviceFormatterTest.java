@@ -13,14 +13,18 @@ import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.host.ExternalProgramRunner;
 import java.io.IOException;
 import java.io.PrintWriter;
+import java.io.RandomAccessFile;
 import java.io.StringWriter;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.ArrayList;
 import java.util.List;
 import org.assertj.core.api.AbstractThrowableAssert;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 class BlankDeviceFormatterTest {
   private static final int DEVICE_BYTES = 32 << 20;
@@ -74,6 +78,23 @@ class BlankDeviceFormatterTest {
     assertThat(notes.toString())
         .containsOnlyOnce("formatted as ext4")
         .containsOnlyOnce("keeping the existing ext4 file system");
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"ext4", "xfs"})
+  void mkfsFinishesAfterItsCallerHasDied(String type) throws Exception {
+    HostPrerequisites.requirePrograms("mkfs." + type);
+    try (var file = new RandomAccessFile(device.toFile(), "rw")) {
+      file.setLength(300 << 20);
+    }
+    var command = new ArrayList<>(List.of("sh", "-c", "read -r line; exec \"$@\"", "sh"));
+    command.addAll(List.of(new BlankDeviceFormatter(type).mkfsCommand(device.toString())));
+    Process mkfs = ExternalProgramRunner.builder(command).start();
+
+    mkfs.getInputStream().close();
+    mkfs.getOutputStream().close();
+
+    assertThat(mkfs.waitFor()).isZero();
   }
 
   @Test
