@@ -21,7 +21,10 @@ import io.grpc.StatusRuntimeException;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.block.MountPoint;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.kubernetes.csi.Driver;
+import io.mirrorctl.kubernetes.csi.VolumeId;
+import io.mirrorctl.kubernetes.eviction.PodEviction;
 import io.mirrorctl.kubernetes.proto.CapacityRange;
 import io.mirrorctl.kubernetes.proto.ControllerExpandVolumeRequest;
 import io.mirrorctl.kubernetes.proto.CreateVolumeRequest;
@@ -280,6 +283,21 @@ class PodVolumesTest {
       remove(second, volume, old);
     } finally {
       setReady("h2", true);
+    }
+  }
+
+  @Test
+  void aPodKeepsItsVolumeOnANodeWhoseHostIsUnknown() throws Exception {
+    var volume = new VolumeId("renamed", UUID.randomUUID());
+    bind("renamed", volume.toString());
+    Pod pod = pod("running", "renamed", "StatefulSet", "false");
+
+    // The node h1 has no registered driver, so nothing shows that its host has another name.
+    var driver = new Driver(TestCluster.NAME, "h3", cluster.driver().node(), Env.system());
+    try (var eviction = PodEviction.start(api, driver)) {
+      assertThat(eviction.hasAbandoned("storage1", volume, true)).isFalse();
+      api.resource(pod).withGracePeriod(0).delete();
+      assertThat(eviction.hasAbandoned("storage1", volume, true)).isTrue();
     }
   }
 

@@ -107,12 +107,15 @@ final class ClusterObjects {
         client.pods().inAnyNamespace().withField("spec.nodeName", host.nodeName()).list());
   }
 
-  /** Returns the pods that are bound to any other node than the given ones. */
+  /**
+   * Returns the pods whose node may belong to a host other than the given ones. This includes a
+   * node whose host's name is only assumed, because its driver has not been seen registered.
+   */
   List<Pod> podsOutside(List<Host> hosts) {
+    List<String> known = hosts.stream().map(Host::nodeName).filter(hostNames::containsKey).toList();
     return withoutEvicted(client.pods().inAnyNamespace().list()).stream()
         .filter(pod -> pod.getSpec().getNodeName() != null)
-        .filter(pod ->
-            hosts.stream().noneMatch(one -> one.nodeName().equals(pod.getSpec().getNodeName())))
+        .filter(pod -> !known.contains(pod.getSpec().getNodeName()))
         .toList();
   }
 
