@@ -142,6 +142,11 @@ public final class Volumes implements AutoCloseable {
     return records.latest().named(name);
   }
 
+  /** Works like {@link #find}, but reads no other volume's record. */
+  public Optional<VolumeRecord> findAlone(String name) throws IOException {
+    return records.readOne(name);
+  }
+
   /**
    * Reads the record of a ready volume. If the volume is being created, this method waits for the
    * outcome, and finishes or discards a create that was interrupted.

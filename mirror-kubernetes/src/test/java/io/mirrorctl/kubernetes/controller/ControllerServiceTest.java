@@ -32,6 +32,7 @@ import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.kubernetes.TestCluster;
 import io.mirrorctl.kubernetes.csi.Driver;
+import io.mirrorctl.kubernetes.csi.VolumeId;
 import io.mirrorctl.kubernetes.proto.ControllerGrpc.ControllerBlockingStub;
 import io.mirrorctl.kubernetes.proto.ControllerServiceCapability.RPC;
 import io.mirrorctl.kubernetes.proto.CreateVolumeRequest;
@@ -520,6 +521,25 @@ class ControllerServiceTest {
     }
     // Another host's driver races with the first call, and only one of them creates the volume.
     assertThat(create(request.toBuilder())).isEqualTo(earlier.join().getVolume());
+  }
+
+  @Test
+  void findingAVolumeDoesNotReadTheRecordsOfTheOthers() throws Exception {
+    int count = 8;
+    for (int i = 0; i < count; i++) {
+      var _ = create(volume("many" + i, MIB));
+    }
+    var id = VolumeId.require(CREATED.getFirst());
+    var node = cluster.host(1).node();
+
+    // The node's background work also reads, so one quiet attempt suffices.
+    eventually(() -> {
+      long before = node.execute(new NodeRequest.Members()).zookeeper().reads();
+      var found = node.execute(new VolumeProvisioning.Find(id.name(), id.uuid()));
+      long after = node.execute(new NodeRequest.Members()).zookeeper().reads();
+      assertThat(found.uuid()).isEqualTo(id.uuid());
+      assertThat(after - before).isLessThan(count);
+    });
   }
 
   @Test

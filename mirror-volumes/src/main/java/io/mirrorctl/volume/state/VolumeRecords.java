@@ -1,5 +1,7 @@
 package io.mirrorctl.volume.state;
 
+import static java.util.Objects.requireNonNull;
+
 import com.google.errorprone.annotations.CanIgnoreReturnValue;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.env.Env;
@@ -21,6 +23,7 @@ import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Predicate;
 import java.util.function.UnaryOperator;
@@ -174,6 +177,25 @@ public final class VolumeRecords {
   /** Returns the records, with all changes that any node has made. */
   public View latest() throws IOException {
     return locked(current -> current);
+  }
+
+  /** Works like {@link View#named} on the {@link #latest} records, but reads only one of them. */
+  public Optional<VolumeRecord> readOne(String name) throws IOException {
+    var found = new AtomicReference<Optional<VolumeRecord>>(Optional.empty());
+    try (Closeable _ = store.lock()) {
+      try {
+        store.update(
+            name,
+            stored -> {
+              found.set(stored);
+              return stored;
+            });
+      } catch (ArrayException _) {
+        // The record may be unreadable, or belong to an ordinary array.
+        return new View(store.readAll()).named(name);
+      }
+    }
+    return requireNonNull(found.get()).filter(VolumeRecord::exists);
   }
 
   /** Runs a task under the lock. The cached records then include its changes. */

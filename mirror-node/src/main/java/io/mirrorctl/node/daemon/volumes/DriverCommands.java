@@ -203,7 +203,7 @@ public final class DriverCommands {
   }
 
   private Optional<VolumeRecord> find(String name, UUID uuid) throws IOException {
-    return volumes.find(name).filter(volume -> volume.uuid().equals(uuid));
+    return volumes.findAlone(name).filter(volume -> volume.uuid().equals(uuid));
   }
 
   private VolumeRecord require(String name, UUID uuid) throws IOException {
