@@ -95,7 +95,7 @@ final class EvictionPass implements AutoCloseable {
   private Optional<String> reasonToEvict(Pod pod, Host host)
       throws IOException, InterruptedException {
     for (VolumeId id : movableVolumes(pod)) {
-      if (history.mayJudge(id.uuid())) {
+      if (history.mayJudge(id.uuid(), host.isReady())) {
         Optional<String> reason =
             EvictionRules.reason(id.name(), host.name(), host.isReady(), readHolder(id));
         if (reason.isPresent()) {

@@ -18,6 +18,16 @@ import org.junit.jupiter.params.provider.CsvSource;
 class EvictionRulesTest {
   private static final Instant CREATED = Instant.parse("2027-01-01T00:00:00Z");
 
+  private long nanos;
+  private final HolderHistory history =
+      new HolderHistory(
+          new Ticker() {
+            @Override
+            public long read() {
+              return nanos;
+            }
+          });
+
   @ParameterizedTest
   @CsvSource({
     "StatefulSet, true,  Running,   30, false, true",
@@ -72,16 +82,6 @@ class EvictionRulesTest {
 
   @Test
   void aNewDriverJudgesOnlyHoldersThatItHasSeenRenew() {
-    var clock =
-        new Ticker() {
-          long nanos;
-
-          @Override
-          public long read() {
-            return nanos;
-          }
-        };
-    var history = new HolderHistory(clock);
     var seen = new UUID(0, 1);
     var unseen = new UUID(0, 2);
     var silent = new PodHolder("h1", State.SILENT, 8);
@@ -91,7 +91,34 @@ class EvictionRulesTest {
     history.observe(Map.of(seen, silent, unseen, silent));
     assertThat(history.lost()).containsOnlyKeys(seen);
 
-    clock.nanos = HolderHistory.STARTUP_GRACE.toNanos();
+    nanos = HolderHistory.STARTUP_GRACE.toNanos();
     assertThat(history.lost()).containsOnlyKeys(seen, unseen);
+  }
+
+  @Test
+  void aVolumeThatStartsLateHasItsOwnGracePeriod() {
+    var late = new UUID(0, 1);
+    history.observe(Map.of());
+    assertThat(history.mayJudge(late, false)).isFalse();
+
+    nanos += 2 * HolderHistory.STARTUP_GRACE.toNanos();
+    assertThat(history.mayJudge(late, true)).isFalse();
+    assertThat(history.mayJudge(late, false)).isTrue();
+    history.observe(Map.of(late, new PodHolder("h1", State.SILENT, 8)));
+    nanos += HolderHistory.STARTUP_GRACE.toNanos() - 1;
+    assertThat(history.lost()).isEmpty();
+
+    nanos++;
+    assertThat(history.lost()).containsOnlyKeys(late);
+  }
+
+  @Test
+  void oneRenewalEndsTheGracePeriodOfANewVolume() {
+    var created = new UUID(0, 1);
+    history.observe(Map.of());
+    nanos += HolderHistory.STARTUP_GRACE.toNanos();
+    history.observe(Map.of(created, new PodHolder("h1", State.HELD, 1)));
+    history.observe(Map.of(created, new PodHolder("h1", State.SILENT, 2)));
+    assertThat(history.lost()).containsOnlyKeys(created);
   }
 }
