@@ -3,11 +3,17 @@ package io.mirrorctl.kubernetes.reconcile;
 import io.fabric8.kubernetes.client.KubernetesClient;
 import io.fabric8.kubernetes.client.KubernetesClientException;
 import io.fabric8.kubernetes.client.RequestConfigBuilder;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.PendingTasks;
 import io.mirrorctl.kubernetes.csi.Driver;
 import io.mirrorctl.kubernetes.proto.ControllerGrpc.ControllerBlockingStub;
+import io.mirrorctl.node.answer.CommandFailure;
+import io.mirrorctl.node.daemon.NodeRequest;
+import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.TimeoutException;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
@@ -16,7 +22,8 @@ import org.jspecify.annotations.Nullable;
  * Runs the reconcilers whenever this host's driver is the leader.
  *
  * <p>A term ends as soon as one renewal of the Lease fails. The next term lists all objects again,
- * so it does not depend on watches whose connections may have died silently.
+ * so it does not depend on watches whose connections may have died silently. Every call goes to
+ * this host's node, so a driver leads only while that node answers and has contact with ZooKeeper.
  *
  * <p>Threading: any thread.
  */
@@ -27,6 +34,9 @@ public final class Reconcilers implements AutoCloseable {
   private static final System.Logger LOG = System.getLogger(Reconcilers.class.getName());
   private static final Duration RENEWAL_INTERVAL = Duration.ofSeconds(2);
   private static final Duration CLOSE_TIMEOUT = Duration.ofSeconds(2);
+
+  /** The Lease outlasts this time and the interval together. */
+  private static final Duration NODE_TIMEOUT = Duration.ofSeconds(10);
 
   private final KubernetesClient client;
   private final ControllerBlockingStub controller;
@@ -88,13 +98,36 @@ public final class Reconcilers implements AutoCloseable {
   private void run() {
     do {
       try {
+        checkNode();
         elect();
         lastProblem = "";
+      } catch (IOException e) {
+        resign();
+        report(CommandFailure.of(e).text());
       } catch (RuntimeException e) {
         endTerm();
-        report(e);
+        if (!Failures.isConflict(e)) {
+          report(Failures.describe(e));
+        }
       }
     } while (awaitNextRenewal());
+    resign();
+  }
+
+  /** Sends a request that the node can answer only as a member with contact to ZooKeeper. */
+  private void checkNode() throws IOException {
+    var answer = new FutureTask<>(() -> driver.node().call(new NodeRequest.Discover()));
+    driver.env().ioWhenPossible(answer);
+    try {
+      var _ = Await.within(answer, NODE_TIMEOUT, "asking its node");
+    } catch (TimeoutException e) {
+      throw new IOException("its node or ZooKeeper does not answer; see mirrorctl status", e);
+    } finally {
+      answer.cancel(true); // The interrupt closes the connection to a node that hangs.
+    }
+  }
+
+  private void resign() {
     if (term != null) {
       endTerm();
       try {
@@ -128,9 +161,8 @@ public final class Reconcilers implements AutoCloseable {
     }
   }
 
-  private void report(RuntimeException failure) {
-    String problem = Failures.describe(failure);
-    if (!Failures.isConflict(failure) && !problem.equals(lastProblem)) {
+  private void report(String problem) {
+    if (!problem.equals(lastProblem)) {
       LOG.log(Level.WARNING, "this host cannot provision volumes: {0}", problem);
       lastProblem = problem;
     }

@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
+import com.google.common.base.Strings;
 import com.google.common.base.Ticker;
 import io.fabric8.kubernetes.api.model.NodeSelectorRequirement;
 import io.fabric8.kubernetes.api.model.NodeSelectorTerm;
@@ -462,6 +463,35 @@ class ReconcilersTest extends ReconcilerFixture {
     token.set(server.token());
 
     awaitVolume(claim);
+  }
+
+  @Test
+  void aLeaderWhoseNodeHasStoppedLetsAnotherHostProvision() throws Exception {
+    storageClass();
+    var lease = admin.leases().inNamespace(Reconcilers.NAMESPACE).withName(LeaderElection.LEASE);
+    start(2, null);
+    awaitVolume(claim("a"));
+
+    cluster.host(2).stopNode();
+    try {
+      await().until(() -> Strings.isNullOrEmpty(lease.get().getSpec().getHolderIdentity()));
+      start();
+      awaitVolume(claim("b"));
+      assertThat(lease.get().getSpec().getHolderIdentity()).isEqualTo("h1");
+    } finally {
+      cluster.host(2).startNode();
+    }
+  }
+
+  @Test
+  void aLeaderResignsWhileItsNodeHasNoZooKeeper(@TempDir Path directory) throws Exception {
+    var lease = admin.leases().inNamespace(Reconcilers.NAMESPACE).withName(LeaderElection.LEASE);
+    try (var own = TestCluster.start(directory, 1);
+        var _ = new InterruptibleDriver(server.config(server.token()), own.host(1), null)) {
+      await().until(lease::get, Objects::nonNull);
+      own.zookeeper().close();
+      await().until(() -> Strings.isNullOrEmpty(lease.get().getSpec().getHolderIdentity()));
+    }
   }
 
   @Test
