@@ -91,7 +91,11 @@ final class SettingsInstaller {
     }
     FailoverConfig next;
     try {
-      next = installation.prepare(stored, settings);
+      // What the host already runs needs no check, which might fail by now and reject an undo.
+      next =
+          isUndo(settings)
+              ? stored.with(settings, stored.boundUnits())
+              : installation.prepare(stored, settings);
       if (live && !stored.address().equals(next.address()) && !files.hasOwnGuard()) {
         throw new IOException(
             "the guard was started before an upgrade, and may not follow a change of the address; first run mirrorctl move "
@@ -135,6 +139,11 @@ final class SettingsInstaller {
     failure = Optional.empty();
     LOG.log(Level.INFO, "{0}: installed the changed failover settings", next.array());
     lease.installed(settings);
+  }
+
+  /** Returns whether settings differ from the stored ones only in their revision. */
+  private boolean isUndo(FailoverSettings settings) {
+    return settings.withRevision(stored.revision()).equals(stored.settings());
   }
 
   private void fail(FailoverSettings settings, String reason, long retryNanos) {
@@ -197,8 +206,7 @@ final class SettingsInstaller {
 
   /** A command that cannot succeed would otherwise make the services fail on every host. */
   private Optional<Fault> checkHealth(FailoverConfig next, Action action) throws IOException {
-    boolean isUndo = next.settings().withRevision(stored.revision()).equals(stored.settings());
-    if (next.health().isEmpty() || isUndo || !units.snapshot().isServing()) {
+    if (next.health().isEmpty() || isUndo(next.settings()) || !units.snapshot().isServing()) {
       return Optional.empty();
     }
     Health command = next.health().get();

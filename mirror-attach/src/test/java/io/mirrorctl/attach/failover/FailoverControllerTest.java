@@ -485,6 +485,19 @@ class FailoverControllerTest {
   }
 
   @Test
+  void anUndoIsInstalledAlthoughAListedUnitNoLongerPassesTheCheck() throws Exception {
+    var _ = start();
+    host.unitCheckFails = true;
+    controller.install(settings(1, DB, WEB, "new.service"));
+    assertThat(nextReport()).isEqualTo("installFailed a unit starts at boot");
+
+    controller.install(settings(2, DB, WEB));
+    assertThat(nextReport()).isEqualTo("installed 2");
+    assertThat(host.takeEvents()).containsExactly("store 2");
+    assertThat(host.bound).isEqualTo(SERVICES);
+  }
+
+  @Test
   void aStandbyInstallsAChangeWithoutStartingAnything() throws Exception {
     controller.save(checkpoint(Phase.STANDBY, 0));
     controller.install(settings(1, "new.service"));

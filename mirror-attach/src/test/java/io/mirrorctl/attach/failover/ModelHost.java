@@ -50,6 +50,7 @@ final class ModelHost implements HostPrograms, HeldDevice, Installation, HealthC
   /** A unit that the last service requires. */
   volatile String required = "";
 
+  volatile boolean unitCheckFails;
   volatile boolean hasRequests;
   volatile boolean healthy = true;
 
@@ -214,6 +215,9 @@ final class ModelHost implements HostPrograms, HeldDevice, Installation, HealthC
   public FailoverConfig prepare(FailoverConfig current, FailoverSettings next) throws IOException {
     if (next.units().contains("missing.service")) {
       throw new IOException("no such unit");
+    }
+    if (unitCheckFails) {
+      throw new IOException("a unit starts at boot");
     }
     return current.with(next, next.units());
   }

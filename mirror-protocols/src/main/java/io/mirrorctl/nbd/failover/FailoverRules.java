@@ -491,7 +491,11 @@ public final class FailoverRules {
         && beat.running()
         && isOutdated(own)
         && draft().candidate(own.host()).flatMap(draft()::obstacle).isPresent()) {
-      settings = FailoverSettings.of(own.settings()).withRevision(revision() + 1).toMap();
+      FailoverSettings restored = FailoverSettings.of(own.settings()).withRevision(revision());
+      // A holder that cannot install an undo would reject each further one too.
+      if (!restored.equals(draft().sharedSettings())) {
+        settings = restored.withRevision(revision() + 1).toMap();
+      }
     }
   }
 

@@ -124,6 +124,10 @@ class FailoverSettingsSimulationTest {
           "the change is undone",
           ofSeconds(10),
           () -> world.record().sharedSettings().equals(before.withRevision(2)));
+      world.run(ofSeconds(20));
+      assertThat(world.record().sharedSettings())
+          .as("the settings after the holder has rejected the undo too")
+          .isEqualTo(before.withRevision(2));
 
       holder.installFails = false;
       awaitRevision(world, 2);
