@@ -599,7 +599,26 @@ public final class FailoverRules {
     }
     requireNoMove();
     var reason = new Reason(Cause.REQUEST, "an operator requested the move");
-    move = Optional.of(new Move(id, destination(request.to()), request.force(), reason, false));
+    String to = destination(request.to());
+    requireNoTrial();
+    move = Optional.of(new Move(id, to, request.force(), reason, false));
+  }
+
+  /** Only a holder whose services run can have a change undone, so a move waits for its verdict. */
+  private void requireNoTrial() throws RuleViolation {
+    FailoverRecord record = draft();
+    Optional<Candidate> trying =
+        holder
+            .filter(now -> now.running() && !observer.hasLeaseEnded())
+            .flatMap(now -> record.candidate(now.host()))
+            .filter(host -> host.adoption().isPresent())
+            .filter(host -> !record.isUpToDate(host) && record.obstacle(host).isEmpty());
+    if (trying.isPresent()) {
+      throw new RuleViolation(
+          Refusal.SETTINGS_DIFFER,
+          "%s cannot move while %s is trying changed settings; repeat the command when the change has ended"
+              .formatted(name, trying.get().host()));
+    }
   }
 
   private void requireNoMove() throws RuleViolation {

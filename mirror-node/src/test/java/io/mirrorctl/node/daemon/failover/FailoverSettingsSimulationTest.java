@@ -136,6 +136,37 @@ class FailoverSettingsSimulationTest {
   }
 
   @Test
+  void aMoveIsRefusedWhileTheHolderTriesAChange() {
+    run((world, holder) -> {
+      holder.installTime = ofSeconds(20);
+      accept(world, holder, world.change("a.service"));
+      world.run(ofSeconds(10));
+      assertRefused(
+          world.execute(holder, world.move(Optional.empty(), false)), Refusal.SETTINGS_DIFFER);
+
+      awaitRevision(world, 1);
+      world.run(ofSeconds(5));
+      accept(world, holder, world.move(Optional.empty(), false));
+      var _ = world.awaitSuccessor(holder, ofSeconds(30));
+    });
+  }
+
+  @Test
+  void aHolderThatDiesWhileItTriesAChangeDoesNotPreventAMove() {
+    run((world, holder) -> {
+      SimulatedCandidate other = world.others(holder).getFirst();
+      accept(world, other, new FailoverRequest.Pause(world.array, true));
+      holder.installTime = ofMinutes(10);
+      accept(world, other, world.change("a.service"));
+      powerOff(world, holder);
+      world.run(ofSeconds(30));
+
+      accept(world, other, world.move(Optional.of(other.name), false));
+      var _ = world.awaitSuccessor(holder, ofSeconds(60));
+    });
+  }
+
+  @Test
   void aChangeSurvivesTheLossOfTheRecord() {
     run((world, holder) -> {
       SimulatedCandidate late = world.others(holder).getFirst();
