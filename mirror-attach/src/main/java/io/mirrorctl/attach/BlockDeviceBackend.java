@@ -212,16 +212,6 @@ public enum BlockDeviceBackend {
       }
     }
 
-    // Returns the backing file of a loop device, or an empty string if the device is not a loop
-    // device or is unused.
-    private String backingFile(Path device) {
-      try {
-        return Files.readString(sysfsPath(device, "loop/backing_file")).strip();
-      } catch (IOException e) {
-        return "";
-      }
-    }
-
     @Override
     boolean isAvailable() {
       return Files.exists(FuseChannel.DEVICE);
@@ -379,6 +369,25 @@ public enum BlockDeviceBackend {
   static List<Path> holders(Path device) throws IOException {
     try (Stream<Path> holders = Files.list(sysfsPath(device, "holders"))) {
       return holders.map(holder -> device.resolveSibling(holder.getFileName())).toList();
+    }
+  }
+
+  /** Returns the loop devices on the given devices. The kernel does not list them as holders. */
+  static List<Path> loopsOn(List<Path> devices) throws IOException {
+    try (Stream<Path> all = Files.list(Path.of("/sys/block"))) {
+      List<String> names = devices.stream().map(Path::toString).toList();
+      return all.map(device -> Path.of("/dev").resolve(device.getFileName()))
+          .filter(device -> names.contains(backingFile(device)))
+          .toList();
+    }
+  }
+
+  /** Returns the backing file of a loop device that is in use, and otherwise an empty string. */
+  static String backingFile(Path device) {
+    try {
+      return Files.readString(sysfsPath(device, "loop/backing_file")).strip();
+    } catch (IOException e) {
+      return "";
     }
   }
 

@@ -37,13 +37,16 @@ final class DeviceSyncer {
     for (Path upper : above) {
       complete &= syncStack(upper);
     }
+    for (Path loop : BlockDeviceBackend.loopsOn(List.of(device))) {
+      complete &= syncStack(loop);
+    }
     Optional<Path> mount = findMount(device);
     if (mount.isPresent()) {
       // A process through which the mount was found may have exited.
       complete &=
           ExternalProgramRunner.runUnchecked("sync", "-f", mount.get().toString()).status() == 0;
     } else if (above.isEmpty()) {
-      complete = Files.exists(device) && DeviceUnmounter.exclusiveClaim(device).isEmpty();
+      complete &= Files.exists(device) && DeviceUnmounter.exclusiveClaim(device).isEmpty();
     }
     if (Files.exists(device)) {
       ExternalProgramRunner.run("sync", device.toString());

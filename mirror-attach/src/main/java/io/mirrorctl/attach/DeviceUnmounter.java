@@ -99,6 +99,13 @@ record DeviceUnmounter(String array, Path disk, Consumer<String> notes) {
                   array, OpenFileProcessFinder.busyReason(disk).orElse(claim.get().getMessage())),
           claim.get());
     }
+    List<Path> loops = BlockDeviceBackend.loopsOn(BlockDeviceBackend.withPartitions(disk));
+    if (!loops.isEmpty()) {
+      throw new CommandException(
+          ExitCode.FAILED,
+          "%1$s: the loop device %2$s uses %3$s; stop its users, and run losetup --detach %2$s"
+              .formatted(array, loops.getFirst(), disk));
+    }
   }
 
   private void unmount(MountPoint mount) throws IOException {

@@ -11,8 +11,11 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.HashSet;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
 import java.util.function.BooleanSupplier;
 import java.util.function.Predicate;
 import java.util.function.Supplier;
@@ -33,6 +36,12 @@ final class OpenFileProcessFinder {
    * always keeps its own device open.
    */
   private static final String NBD_CLIENT = "nbd-client";
+
+  /** Only files in here are examined, because a stat elsewhere can wait for a stalled array. */
+  private static final Path DEV = Path.of("/dev");
+
+  private static final int S_IFMT = 0xf000;
+  private static final int S_IFBLK = 0x6000;
 
   private OpenFileProcessFinder() {}
 
@@ -72,11 +81,13 @@ final class OpenFileProcessFinder {
 
   /**
    * Returns all processes that are using any of the given paths. A process uses a path if it has
-   * opened that file, or anything inside that directory.
+   * opened that file, or anything inside that directory. It uses a block device if it has opened
+   * that device under any name in {@code /dev}, which a container can choose freely.
    */
   static List<ProcessHandle> findUsers(List<Path> paths) {
+    Predicate<Path> wanted = leadsTo(paths);
     return ProcessHandle.allProcesses()
-        .filter(process -> uses(process.pid(), paths))
+        .filter(process -> hasLink(process.pid(), wanted))
         .filter(process -> !program(process).equals(NBD_CLIENT))
         .toList();
   }
@@ -90,8 +101,32 @@ final class OpenFileProcessFinder {
     return command.substring(command.lastIndexOf('/') + 1);
   }
 
-  private static boolean uses(long pid, List<Path> paths) {
-    return hasLink(pid, link -> pointsInto(paths, link));
+  /** Returns a test for the links in {@code /proc} that use any of the given paths. */
+  private static Predicate<Path> leadsTo(List<Path> paths) {
+    List<Path> files = new ArrayList<>();
+    Set<Long> devices = new HashSet<>();
+    for (Path path : paths) {
+      Optional<Long> number = path.startsWith(DEV) ? blockDeviceNumber(path) : Optional.empty();
+      number.ifPresentOrElse(devices::add, () -> files.add(path));
+    }
+    return link ->
+        (!files.isEmpty() && pointsInto(files, link))
+            || (!devices.isEmpty()
+                && pointsInto(List.of(DEV), link)
+                && blockDeviceNumber(link).filter(devices::contains).isPresent());
+  }
+
+  private static Optional<Long> blockDeviceNumber(Path file) {
+    try {
+      Map<String, Object> status = Files.readAttributes(file, "unix:mode,rdev");
+      return status.get("mode") instanceof Integer mode
+              && (mode & S_IFMT) == S_IFBLK
+              && status.get("rdev") instanceof Long number
+          ? Optional.of(number)
+          : Optional.empty();
+    } catch (IOException e) {
+      return Optional.empty(); // The file has been closed or removed.
+    }
   }
 
   private static boolean hasLink(long pid, Predicate<Path> wanted) {
@@ -162,10 +197,11 @@ final class OpenFileProcessFinder {
   static void awaitClosed(String array, List<Path> files, List<ProcessHandle> users, Env env)
       throws IOException {
     List<ProcessHandle> remaining = new ArrayList<>(users);
+    Predicate<Path> wanted = leadsTo(files);
     await(
         array,
         () -> {
-          remaining.removeIf(user -> !user.isAlive() || !uses(user.pid(), files));
+          remaining.removeIf(user -> !user.isAlive() || !hasLink(user.pid(), wanted));
           return !remaining.isEmpty();
         },
         () -> stillOpenMessage(describe(remaining.getFirst()), files.getFirst()),

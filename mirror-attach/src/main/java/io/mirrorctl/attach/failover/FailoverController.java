@@ -456,20 +456,24 @@ final class FailoverController implements HostRole {
         action.report(() -> lease.stopFailed(busy.get()));
         return;
       }
-      try {
-        if (busy.isPresent()) {
-          log(Level.WARNING, "writing back and failing the device: " + busy.get());
-          device.sync();
-        } else {
-          device.detach();
-        }
-      } catch (IOException e) {
-        log(Level.ERROR, "data that was not synced may have been lost: " + e.getMessage());
+      busy.ifPresent(why -> log(Level.WARNING, "writing back and failing the device: " + why));
+      // A user that has not been found keeps the kernel from writing its cache back on its own.
+      writeBack(device::sync);
+      if (busy.isEmpty()) {
+        writeBack(device::detach);
       }
       device.abort();
       log(Level.WARNING, "released the array");
       action.report(lease::stopped);
     });
+  }
+
+  private void writeBack(Step step) {
+    try {
+      step.run();
+    } catch (IOException e) {
+      log(Level.ERROR, "data that was not synced may have been lost: " + e.getMessage());
+    }
   }
 
   private void stopServices(ActionSequence.Action action) throws IOException {

@@ -104,7 +104,8 @@ class FailoverControllerTest {
 
     assertThat(nextReport()).isEqualTo("stopped");
     assertThat(host.takeEvents())
-        .containsExactly("stop " + WEB, "stop " + DB, "stop " + GUARD, "stop " + MOUNT, "detach");
+        .containsExactly(
+            "stop " + WEB, "stop " + DB, "stop " + GUARD, "stop " + MOUNT, "sync", "detach");
     controller.save(checkpoint(Phase.STOPPING, 2 * LEASE));
     assertThat(files.read(File.DEADLINE)).isEmpty();
   }
@@ -121,7 +122,7 @@ class FailoverControllerTest {
 
     controller.stop(true);
     assertThat(nextReport()).isEqualTo("stopped");
-    assertThat(host.takeEvents()).endsWith("kill users", "detach");
+    assertThat(host.takeEvents()).endsWith("kill users", "sync", "detach");
   }
 
   @Test
@@ -368,7 +369,7 @@ class FailoverControllerTest {
     assertThat(nextReport()).startsWith("failed ");
     controller.stop(false);
     assertThat(nextReport()).isEqualTo("stopped");
-    assertThat(host.takeEvents()).containsExactly("attach", "detach");
+    assertThat(host.takeEvents()).containsExactly("attach", "sync", "detach");
   }
 
   @Test
@@ -423,7 +424,7 @@ class FailoverControllerTest {
     controller.stop(false);
     assertThat(nextReport()).isEqualTo("stopped");
     assertThat(host.takeEvents())
-        .containsExactly("stop " + WEB, "stop " + DB, "stop " + GUARD, "detach");
+        .containsExactly("stop " + WEB, "stop " + DB, "stop " + GUARD, "sync", "detach");
   }
 
   @Test

@@ -269,7 +269,9 @@ final class ModelHost implements HostPrograms, HeldDevice, Installation, HealthC
 
   @Override
   public synchronized void sync() {
-    events.add("sync");
+    if (attached) {
+      events.add("sync");
+    }
   }
 
   @Override
