@@ -19,13 +19,14 @@ import java.util.function.Consumer;
  */
 public record DeviceRelease(String array, Consumer<String> notes, Env env) {
   /**
-   * Thaws the device's mounted file systems and cancels their trims, so that systemd can unmount
-   * them.
+   * Thaws the mounted file systems of the device and of those stacked on it, and cancels the
+   * device's trims, so that systemd can unmount them.
    */
   public void thaw() throws IOException {
     Optional<Path> device = device();
     if (device.isPresent()) {
       new DeviceUnmounter(array, device.get(), notes).thawMounted();
+      stack().thaw(notes);
       // The services still have to stop in time, so only the unmount waits for a long sync.
       FileSystemTrimmer.cancel(BlockDeviceBackend.mounts(device.get()), () -> false, env);
     }

@@ -24,6 +24,10 @@ public record DeviceStack(List<Layer> layers) {
     private boolean exists() throws IOException {
       return name.equals(nameOf(device));
     }
+
+    private void thaw(Consumer<String> notes) throws IOException {
+      new DeviceUnmounter(name, device, notes).thawMounted();
+    }
   }
 
   /** Parses the result of {@link #encode}. */
@@ -90,6 +94,15 @@ public record DeviceStack(List<Layer> layers) {
     }
   }
 
+  /** Thaws the file systems of the layers. */
+  void thaw(Consumer<String> notes) throws IOException {
+    for (Layer layer : layers) {
+      if (layer.exists()) {
+        layer.thaw(notes);
+      }
+    }
+  }
+
   /** Unmounts and removes the layers that are not in use. */
   void close(Consumer<String> notes) {
     remove(List.of(), "--retry", notes);
@@ -109,6 +122,7 @@ public record DeviceStack(List<Layer> layers) {
     for (Layer layer : layers) {
       try {
         if (layer.exists()) {
+          layer.thaw(notes); // A frozen file system would outlive its mount, and hold the layer.
           for (MountPoint mount : BlockDeviceBackend.mounts(layer.device())) {
             unmount(mount, unmountOptions);
           }

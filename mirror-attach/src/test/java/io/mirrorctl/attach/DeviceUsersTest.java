@@ -111,4 +111,28 @@ class DeviceUsersTest {
     String image = Files.readString(directory.resolve("image"), StandardCharsets.ISO_8859_1);
     assertThat(image.contains("a cached write")).as("the write is in the image").isTrue();
   }
+
+  /** A device without a name passes for a layer, so the kernel needs no device mapper. */
+  private DeviceStack frozenStack() throws IOException {
+    formatAndMount(disk);
+    ExternalProgramRunner.run("fsfreeze", "--freeze", data.toString());
+    return new DeviceStack(List.of(new DeviceStack.Layer(disk, "")));
+  }
+
+  @Test
+  void theFileSystemOfALayerIsThawed() throws IOException {
+    List<String> notes = new ArrayList<>();
+    frozenStack().thaw(notes::add);
+
+    assertThat(notes).containsExactly("thawed the frozen file system at " + data);
+  }
+
+  @Test
+  void aFrozenFileSystemDoesNotOutliveTheRemovalOfItsLayer() throws IOException {
+    frozenStack().close(_ -> {});
+    boolean isHeld = DeviceUnmounter.exclusiveClaim(disk).isPresent();
+    ExternalProgramRunner.run("mount", disk.toString(), data.toString()); // For the cleanup.
+
+    assertThat(isHeld).as("the device is still held").isFalse();
+  }
 }
