@@ -15,7 +15,7 @@ import java.util.function.Consumer;
  * The steps that free an attached device of its users, for a caller that decides itself what to do
  * about a busy file system. Each step does nothing if the array is not attached.
  *
- * @param notes receives a message for each file system that is thawed
+ * @param notes receives a message for each file system that is thawed, and each killed writer
  */
 public record DeviceRelease(String array, Consumer<String> notes, Env env) {
   /**
@@ -74,6 +74,35 @@ public record DeviceRelease(String array, Consumer<String> notes, Env env) {
   public void killUsers() throws IOException {
     users().forEach(ProcessHandle::destroyForcibly);
     stack().close(notes);
+  }
+
+  /**
+   * Kills the processes that have the device itself open for writing. Readers, such as udev, and
+   * the processes of mirrorctl are spared.
+   */
+  public void killWriters() throws IOException {
+    Optional<AttachmentStateRecord> attached = AttachmentStateRecord.find(array);
+    if (attached.isPresent()) {
+      killWriters(attached.get(), notes);
+    }
+  }
+
+  static void killWriters(AttachmentStateRecord attached, Consumer<String> notes)
+      throws IOException {
+    if (attached.device().isEmpty()) {
+      return;
+    }
+    List<ProcessHandle> writers =
+        OpenFileProcessFinder.findForeignWriters(
+            BlockDeviceBackend.withPartitions(attached.device().get()));
+    // This check follows the search, during which the kernel may have reused the device.
+    if (attached.withoutLostDevice().device().isPresent()) {
+      for (ProcessHandle writer : writers) {
+        if (writer.destroyForcibly()) {
+          notes.accept("killed process " + writer.pid() + ", which had the device open");
+        }
+      }
+    }
   }
 
   /** Returns the devices that are stacked on the device now. */

@@ -8,7 +8,9 @@ import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.io.UncheckedIOException;
 import java.nio.file.Files;
+import java.nio.file.LinkOption;
 import java.nio.file.Path;
+import java.nio.file.attribute.PosixFilePermission;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashSet;
@@ -90,6 +92,43 @@ final class OpenFileProcessFinder {
         .filter(process -> hasLink(process.pid(), wanted))
         .filter(process -> !program(process).equals(NBD_CLIENT))
         .toList();
+  }
+
+  /**
+   * Returns the processes that have one of the given block devices open for writing, except init,
+   * the NBD client, and those that run the same program as this process.
+   */
+  static List<ProcessHandle> findForeignWriters(List<Path> devices) {
+    Predicate<Path> wanted = leadsTo(devices).and(OpenFileProcessFinder::isOpenForWriting);
+    Optional<String> own = executable(ProcessHandle.current());
+    return ProcessHandle.allProcesses()
+        .filter(process -> process.pid() != 1 && hasLink(process.pid(), wanted))
+        .filter(process ->
+            executable(process)
+                .filter(file -> own.isPresent() && !file.equals(own.get()))
+                .filter(file -> !file.endsWith("/" + NBD_CLIENT))
+                .isPresent())
+        .toList();
+  }
+
+  /** The permissions of a descriptor's link show its access mode. */
+  private static boolean isOpenForWriting(Path link) {
+    try {
+      return Files.getPosixFilePermissions(link, LinkOption.NOFOLLOW_LINKS)
+          .contains(PosixFilePermission.OWNER_WRITE);
+    } catch (IOException e) {
+      return false;
+    }
+  }
+
+  /** {@link ProcessHandle#info} reads the process's memory, which can wait for a stalled array. */
+  private static Optional<String> executable(ProcessHandle process) {
+    try {
+      Path file = Files.readSymbolicLink(Path.of("/proc", Long.toString(process.pid()), "exe"));
+      return Optional.of(file.toString().replace(" (deleted)", "")); // An upgrade has replaced it.
+    } catch (IOException e) {
+      return Optional.empty();
+    }
   }
 
   static String describe(ProcessHandle process) {

@@ -3,6 +3,7 @@ package io.mirrorctl.attach;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.block.LoopDevice;
 import io.mirrorctl.core.block.MountPoint;
@@ -11,11 +12,15 @@ import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.host.ExternalProgramRunner;
 import java.io.BufferedReader;
 import java.io.IOException;
+import java.nio.channels.FileChannel;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.nio.file.StandardOpenOption;
+import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Optional;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -134,5 +139,38 @@ class DeviceUsersTest {
     ExternalProgramRunner.run("mount", disk.toString(), data.toString()); // For the cleanup.
 
     assertThat(isHeld).as("the device is still held").isFalse();
+  }
+
+  private AttachmentStateRecord attachment(String binding) {
+    return new AttachmentStateRecord(
+        "users",
+        AttachmentStateRecord.NO_PROCESS,
+        Optional.empty(),
+        BlockDeviceBackend.FUSE,
+        false,
+        Optional.of(disk),
+        binding,
+        "",
+        "",
+        AttachmentStatus.State.SERVING,
+        Instant.EPOCH);
+  }
+
+  @Test
+  void onlyTheForeignWritersOfTheAttachedDeviceAreKilled() throws IOException {
+    ProcessHandle guest = open(disk, "/dev/xvda", "<>");
+    var _ = open(disk, disk.toString(), "<");
+    var _ = open(newDisk("other"), disk.toString(), "<>");
+    List<String> notes = new ArrayList<>();
+    try (var _ = FileChannel.open(disk, StandardOpenOption.WRITE)) {
+      assertThat(OpenFileProcessFinder.findForeignWriters(List.of(disk))).containsExactly(guest);
+
+      DeviceRelease.killWriters(attachment("an earlier use of the device"), notes::add);
+      assertThat(notes).isEmpty();
+
+      DeviceRelease.killWriters(attachment(BlockDeviceBackend.FUSE.binding(disk)), notes::add);
+    }
+    assertThat(notes).singleElement().asString().contains("process " + guest.pid());
+    assertThat(guest.onExit()).succeedsWithin(TestTimeout.AFTER);
   }
 }

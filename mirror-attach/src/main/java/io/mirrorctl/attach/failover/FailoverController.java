@@ -47,6 +47,8 @@ final class FailoverController implements HostRole {
 
   private static final Duration UNMOUNT_INTERVAL = Duration.ofMillis(500);
 
+  private static final Duration KILL_TIMEOUT = Duration.ofSeconds(3);
+
   /** The attempts to start the guard. One can fail because the lease was renewed too late. */
   private static final int GUARD_ATTEMPTS = 3;
 
@@ -514,7 +516,14 @@ final class FailoverController implements HostRole {
     log(Level.WARNING, "giving up the array, and its unsynced data: " + reason);
     guardRuns = false;
     // These calls also unblock the previous action. Neither waits for the other.
-    CompletableFuture<?> aborted = inBackground(device::abort);
+    CompletableFuture<?> aborted =
+        inBackground(() -> {
+          try {
+            killWritersOfRawDevice();
+          } finally {
+            device.abort();
+          }
+        });
     CompletableFuture<?> killed =
         inBackground(() -> {
           units.permit(false);
@@ -535,6 +544,20 @@ final class FailoverController implements HostRole {
       units.resetFailures();
       action.report(lease::stopped);
     });
+  }
+
+  /**
+   * A guest that was still being created is outside its unit, and has survived the guard. It can be
+   * identified only while the device exists, but the search must not hold up the abort.
+   */
+  private void killWritersOfRawDevice() {
+    try {
+      if (units.config().mount().isEmpty()) {
+        boolean _ = Await.completesWithin(inBackground(device::killWriters), KILL_TIMEOUT);
+      }
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
   }
 
   private interface Step {

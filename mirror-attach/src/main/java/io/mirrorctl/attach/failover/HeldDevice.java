@@ -49,6 +49,9 @@ interface HeldDevice {
   /** Kills the processes that use the device, and removes the devices stacked on it. */
   void killUsers() throws IOException;
 
+  /** Kills the programs that have the device itself open for writing, except those of mirrorctl. */
+  void killWriters() throws IOException;
+
   /** Makes all cached data durable. */
   void sync() throws IOException;
 

@@ -135,6 +135,13 @@ final class SupervisedDevice implements HeldDevice {
   }
 
   @Override
+  public void killWriters() throws IOException {
+    if (find().isPresent()) {
+      release.killWriters();
+    }
+  }
+
+  @Override
   public void sync() throws IOException {
     if (find().isPresent()) {
       release.sync();

@@ -147,7 +147,7 @@ class FailoverControllerTest {
     controller.abort("displaced");
 
     assertThat(nextReport()).isEqualTo("stopped");
-    assertThat(host.takeEvents()).endsWith("abort").doesNotContain("detach");
+    assertThat(host.takeEvents()).endsWith("abort").doesNotContain("detach", "kill writers");
   }
 
   @Test
@@ -453,6 +453,16 @@ class FailoverControllerTest {
     host.set("running", DB);
 
     assertThat(nextReport()).isEqualTo("started");
+  }
+
+  @Test
+  void anAbortKillsTheWritersOfARawDeviceBeforeItRemovesTheDevice() throws Exception {
+    createController(Optional.empty());
+    var _ = start();
+    controller.abort("displaced");
+
+    assertThat(nextReport()).isEqualTo("stopped");
+    assertThat(host.takeEvents()).containsSubsequence("kill writers", "abort");
   }
 
   @Test

@@ -268,6 +268,13 @@ final class ModelHost implements HostPrograms, HeldDevice, Installation, HealthC
   }
 
   @Override
+  public synchronized void killWriters() {
+    if (attached) {
+      events.add("kill writers");
+    }
+  }
+
+  @Override
   public synchronized void sync() {
     if (attached) {
       events.add("sync");
