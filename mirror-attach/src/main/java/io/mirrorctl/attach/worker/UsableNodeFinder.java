@@ -65,7 +65,8 @@ public final class UsableNodeFinder {
   }
 
   /**
-   * Attaches an array for a new client, trying each node once.
+   * Attaches an array for a new client, and gives up when each node has been tried. While a node is
+   * silent, the others are tried again, because their refusal may end long before its timeout.
    *
    * @throws IOException if no node admits the client; the exception reports the first node's error
    */
@@ -84,7 +85,6 @@ public final class UsableNodeFinder {
       ParallelNodeProber.Result probe = probes.next();
       if (errors.containsKey(probe.node())) {
         env.sleep(BACKOFF.max());
-        continue;
       }
       try {
         if (probe.timedOut()) {

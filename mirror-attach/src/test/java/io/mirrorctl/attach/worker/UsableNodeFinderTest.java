@@ -16,6 +16,8 @@ import io.mirrorctl.nbd.client.NonBlockingNbdConnection;
 import io.mirrorctl.nbd.server.ExportWriteAccessLock;
 import io.mirrorctl.nbd.server.TestServer;
 import java.io.IOException;
+import java.net.InetAddress;
+import java.net.ServerSocket;
 import java.nio.ByteBuffer;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -114,6 +116,29 @@ class UsableNodeFinderTest {
     found.connection().close();
 
     assertThat(found.node()).isOne();
+  }
+
+  @Test
+  void aNodeThatHasRefusedANewClientIsRetriedWhileAnotherIsSilent() throws Exception {
+    try (var silent = new ServerSocket(0, 50, InetAddress.getLoopbackAddress())) {
+      NbdUri live = NbdUri.parse(server.uri("vol"));
+      NbdUri dead = NbdUri.parse("nbd://127.0.0.1:" + silent.getLocalPort() + "/vol");
+      var attempts = new AtomicInteger();
+
+      UsableNodeFinder.Found<NbdUri> found =
+          UsableNodeFinder.attach(
+              List.of(live, dead),
+              NbdClientTls.DEFAULT,
+              (node, _) -> {
+                if (node.equals(dead) || attempts.incrementAndGet() == 1) {
+                  throw new IOException("the old holder has not been declared dead");
+                }
+                return node;
+              },
+              StallTolerantClock.env());
+
+      assertThat(found.connection()).isEqualTo(live);
+    }
   }
 
   @Test
