@@ -90,8 +90,8 @@ final class DirectoryBuilds implements ImageBuilds {
   }
 
   private static boolean isIntact(OpenDirectory directory, SnapshotId id) throws IOException {
-    return exists(directory, ImageFileName.image(id))
-        && exists(directory, ImageFileName.manifest(id))
+    return DirectoryStorage.hasBlock(directory.sizeOf(id.imageFileName()))
+        && DirectoryStorage.hasBlock(directory.sizeOf(id.manifestFileName()))
         && !exists(directory, ImageFileName.damageMark(id));
   }
 
@@ -172,8 +172,12 @@ final class DirectoryBuilds implements ImageBuilds {
         shift = member.dataOffset();
       }
     }
-    if (directory.sizeOf(name).isEmpty()) {
+    Optional<OpenDirectory.FileSize> size = directory.sizeOf(name);
+    if (size.isEmpty()) {
       throw pool.noSuchFile(name);
+    }
+    if (!DirectoryStorage.hasBlock(size)) {
+      return sizeBytes;
     }
     try (var base = (FileDevice) pool.open(directory, name, new DeviceAccess.ReadOnly());
         DirectoryFile image = directory.openFile(ImageFileName.partialImage(id).toString())) {

@@ -1,5 +1,7 @@
 package io.mirrorctl.core.pool;
 
+import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
+
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.MappedExtent;
 import io.mirrorctl.core.block.OpenDirectory;
@@ -59,7 +61,9 @@ record DirectoryStorage(DirectoryPool pool) implements PoolStorage {
                     name.temporary(),
                     size.get().bytes(),
                     pool.path().resolve(entry).toString())
-                .withDamaged(!name.temporary() && isDamaged(name.snapshot(), parts, directory)),
+                .withDamaged(
+                    !name.temporary()
+                        && (!hasBlock(size) || isDamaged(name.snapshot(), parts, directory))),
             // A wrong clock only disorders the images, which can raise their charges but hides no
             // block.
             name.temporary() ? Instant.MAX : Instant.ofEpochMilli(size.get().modifiedMillis()));
@@ -84,10 +88,13 @@ record DirectoryStorage(DirectoryPool pool) implements PoolStorage {
 
   private static boolean isDamaged(
       SnapshotId id, Set<ImageFileName> entries, OpenDirectory directory) throws IOException {
-    ImageFileName manifest = ImageFileName.manifest(id);
-    // The entries can lack a manifest that was renamed while they were read.
     return entries.contains(ImageFileName.damageMark(id))
-        || (!entries.contains(manifest) && directory.sizeOf(manifest.toString()).isEmpty());
+        || !hasBlock(directory.sizeOf(id.manifestFileName()));
+  }
+
+  /** A shorter image or manifest may be impossible to open, so no reader would find its damage. */
+  static boolean hasBlock(Optional<OpenDirectory.FileSize> file) {
+    return file.filter(size -> size.bytes() >= BLOCK_BYTES).isPresent();
   }
 
   @Override

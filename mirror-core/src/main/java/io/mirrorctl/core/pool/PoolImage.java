@@ -9,7 +9,8 @@ import java.util.OptionalLong;
  * @param path the path of the image on the pool's host
  * @param addedBytes what the image can retain beyond the previous one of its volume, if the pool
  *     knows it
- * @param damaged whether a reader has found damage in this copy, or its manifest is missing
+ * @param damaged whether a reader has found damage in this copy, its manifest is missing, or one of
+ *     its files is shorter than a block
  */
 public record PoolImage(
     SnapshotId id,

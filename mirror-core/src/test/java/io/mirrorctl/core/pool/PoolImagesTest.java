@@ -53,6 +53,8 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 
 /** Tests snapshots in pools on real file systems. */
 @ExtendWith(SuppressLogging.class)
@@ -310,6 +312,33 @@ class PoolImagesTest {
     assertThat(snapshotFiles()).isEmpty();
     member = pool.open(clone, WRITE);
     assertThat(Arrays.mismatch(read(member, MIB, SIZE), expected)).isEqualTo(-1);
+  }
+
+  @ParameterizedTest
+  @CsvSource({"true,0", "true,100", "false,0"})
+  void aCopyWithAFileThatCannotBeOpenedIsDamagedAndIsBuiltAgain(boolean isImage, int bytes)
+      throws Exception {
+    mount("xfs");
+    snapshot(pool, MONDAY, SIZE);
+    Path manifestFile = disk.directory().resolve(MONDAY.manifestFileName());
+    byte[] checksums = Files.readAllBytes(manifestFile);
+    Path file = isImage ? disk.directory().resolve(MONDAY.imageFileName()) : manifestFile;
+    HostCommands.run("truncate", "-s", Integer.toString(bytes), file.toString());
+
+    assertThat(pool.status().image(MONDAY).orElseThrow().damaged()).isTrue();
+
+    ImageBuilds builds = images.builds();
+    var base = new ImageBuilds.Base.Image(MONDAY);
+    var _ = ImageRig.await(() -> builds.prepareBuild(MONDAY, SIZE, base, MIB), done -> done);
+    try (BlockDevice manifest = builds.openPartialManifest(MONDAY);
+        BlockDevice image = builds.openPartialImage(MONDAY)) {
+      assertThat(BuildCheckpoint.read(manifest).orElseThrow().base()).isEmpty();
+      write(image, 0, OLD);
+      write(manifest, 0, checksums);
+    }
+    builds.finishBuild(MONDAY);
+    assertThat(pool.status().image(MONDAY).orElseThrow().damaged()).isFalse();
+    assertSnapshot(pool, MONDAY, OLD);
   }
 
   @Test

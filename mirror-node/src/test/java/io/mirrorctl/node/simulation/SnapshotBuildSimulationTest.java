@@ -355,6 +355,21 @@ class SnapshotBuildSimulationTest {
     awaitCopiesIn(first, second);
   }
 
+  @Test
+  void aTruncatedCopyIsRepairedAlthoughNothingReadsIt() throws IOException {
+    start(1, "a");
+    var truncated = new SimulatedPoolFile();
+    truncated.extend(SIZE - 4096);
+    second
+        .disk()
+        .images()
+        .replaceAll((_, files) -> new SimulatedImages.Files(truncated, files.manifest()));
+
+    world.await("the repair", () -> copy(second, "a").image().size() == SIZE);
+
+    awaitCopiesIn(first, second);
+  }
+
   /** What happens at a step of the builds and removals. */
   enum Fault {
     KILL_NODE,

@@ -151,6 +151,13 @@ public final class SnapshotCatalog {
     String file = record.id().imageFileName();
     for (UUID pool : holders) {
       Optional<PoolImage> image = pools.usable(pool).map(_ -> images.get(pool));
+      // A pool does not know how long an image must be, and a reader may never come.
+      if (record.state() == State.READY
+          && image
+              .filter(one -> !one.damaged() && one.sizeBytes() < record.sizeBytes())
+              .isPresent()) {
+        damage.report(record.uuid(), pool);
+      }
       copies.add(
           new Copy(
               pool,
