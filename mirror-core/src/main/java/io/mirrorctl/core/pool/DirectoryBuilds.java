@@ -37,8 +37,16 @@ final class DirectoryBuilds implements ImageBuilds {
   /** A build that no node has continued for this long has lost its record. */
   private static final Duration EXPIRY = Duration.ofDays(7);
 
-  /** A clone in progress. After a restart, it begins again. */
-  private record Clone(Base base, long baseStamp, long position) {}
+  /**
+   * A clone in progress. After a restart, it begins again.
+   *
+   * @param hasGaps whether the image lacks some data of the base before the position
+   */
+  private record Clone(Base base, long baseStamp, long position, boolean hasGaps) {
+    Clone advancedTo(long next, boolean hasSkipped) {
+      return new Clone(base, baseStamp, next, hasGaps || hasSkipped);
+    }
+  }
 
   private final DirectoryPool pool;
   private final DirectoryImages images;
@@ -75,13 +83,12 @@ final class DirectoryBuilds implements ImageBuilds {
           Clone clone = clones.remove(id);
           if (clone == null || !clone.base().equals(base)) {
             begin(directory, id, sizeBytes, base, growthBytes);
-            clone =
-                new Clone(
-                    base, base instanceof Base.Image(var other) ? stampOf(directory, other) : 0, 0);
+            long stamp = base instanceof Base.Image(var other) ? stampOf(directory, other) : 0;
+            clone = new Clone(base, stamp, 0, false);
           }
-          long position = cloneStep(directory, id, sizeBytes, clone);
-          if (position < sizeBytes) {
-            clones.put(id, new Clone(base, clone.baseStamp(), position));
+          clone = cloneStep(directory, id, sizeBytes, clone);
+          if (clone.position() < sizeBytes) {
+            clones.put(id, clone);
           } else {
             createManifest(directory, id, sizeBytes, clone);
           }
@@ -157,14 +164,14 @@ final class DirectoryBuilds implements ImageBuilds {
     directory.flush();
   }
 
-  /** Returns the position up to which the base has been cloned. */
-  private long cloneStep(OpenDirectory directory, SnapshotId id, long sizeBytes, Clone clone)
+  /** Clones the next part of the base. */
+  private Clone cloneStep(OpenDirectory directory, SnapshotId id, long sizeBytes, Clone clone)
       throws IOException {
     String name;
     long shift = 0;
     switch (clone.base()) {
       case Base.None _ -> {
-        return sizeBytes;
+        return clone.advancedTo(sizeBytes, false);
       }
       case Base.Image image -> name = image.id().imageFileName();
       case Base.Member member -> {
@@ -177,13 +184,14 @@ final class DirectoryBuilds implements ImageBuilds {
       throw pool.noSuchFile(name);
     }
     if (!DirectoryStorage.hasBlock(size)) {
-      return sizeBytes;
+      return clone.advancedTo(sizeBytes, true);
     }
     try (var base = (FileDevice) pool.open(directory, name, new DeviceAccess.ReadOnly());
         DirectoryFile image = directory.openFile(ImageFileName.partialImage(id).toString())) {
       long end = Math.min(sizeBytes, (base.sizeBytes() - shift) / BLOCK_BYTES * BLOCK_BYTES);
       long deadline = env.millis() + CLONE_STEP.toMillis();
       long at = clone.position();
+      boolean hasSkipped = false;
       while (at < end && env.millis() <= deadline) {
         at = (Holes.nextData(base, shift + at) - shift) / BLOCK_BYTES * BLOCK_BYTES;
         if (at < end) {
@@ -191,7 +199,15 @@ final class DirectoryBuilds implements ImageBuilds {
           long quick = FileImageStorage.quickToClone(base, shift + at, limit);
           long length = Math.max(BLOCK_BYTES, quick - quick % BLOCK_BYTES);
           long start = env.ticker().read();
-          base.cloneTo(image, shift + at, at, length);
+          try {
+            base.cloneTo(image, shift + at, at, length);
+          } catch (DeviceException e) {
+            if (e.failure() != IoFailure.NO_SPACE || !directory.hasReverseMap()) {
+              throw e;
+            }
+            // A full allocation group shares no blocks, so the node has to write these.
+            hasSkipped = true;
+          }
           at += length;
           if (clone.base() instanceof Base.Member) {
             yieldToClients(Duration.ofNanos(env.ticker().read() - start));
@@ -199,7 +215,7 @@ final class DirectoryBuilds implements ImageBuilds {
         }
       }
       image.flush();
-      return at < end ? at : sizeBytes;
+      return clone.advancedTo(at < end ? at : sizeBytes, hasSkipped);
     }
   }
 
@@ -216,7 +232,9 @@ final class DirectoryBuilds implements ImageBuilds {
   private void createManifest(OpenDirectory directory, SnapshotId id, long sizeBytes, Clone clone)
       throws IOException {
     Optional<SnapshotId> trusted =
-        clone.base() instanceof Base.Image(SnapshotId other) && isIntact(directory, other)
+        clone.base() instanceof Base.Image(SnapshotId other)
+                && !clone.hasGaps()
+                && isIntact(directory, other)
             ? Optional.of(other)
             : Optional.empty();
     ImageFileName name = ImageFileName.partialManifest(id);

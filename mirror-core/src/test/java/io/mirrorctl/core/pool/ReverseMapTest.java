@@ -3,6 +3,7 @@ package io.mirrorctl.core.pool;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DirectoryFile;
@@ -31,7 +32,7 @@ class ReverseMapTest {
   @TempDir Path root;
 
   @Test
-  void aRangeThatCannotBeSharedIsCopiedWithItsHoles() throws IOException {
+  void aRangeThatCannotBeSharedIsCopiedWithItsHolesOrLeftToTheBuilder() throws IOException {
     try (var disk = MountedImage.create(root, "xfs", 512)) {
       disk.unmount();
       HostCommands.run("mkfs.xfs", "-qf", "-m", "rmapbt=1", disk.device().toString());
@@ -50,6 +51,8 @@ class ReverseMapTest {
           data.putInt(at, at);
         }
         member.write(0, data.duplicate());
+        var base = new SnapshotId("db", "base", new UUID(2, 3));
+        createImage(directory, base, member);
         assertThatThrownBy(() -> fillReverseMap(directory, member))
             .isInstanceOfSatisfying(
                 DeviceException.class, e -> assertThat(e.failure()).isEqualTo(IoFailure.NO_SPACE));
@@ -65,7 +68,29 @@ class ReverseMapTest {
         } finally {
           storage.discard();
         }
+
+        ImageBuilds builds = pool.images().builds();
+        var _ =
+            ImageRig.await(
+                () -> builds.prepareBuild(id, DATA_BYTES, new ImageBuilds.Base.Image(base), MIB),
+                done -> done);
+        try (BlockDevice manifest = builds.openPartialManifest(id)) {
+          assertThat(BuildCheckpoint.read(manifest).orElseThrow().base())
+              .as("the base whose data need not be compared")
+              .isEmpty();
+        }
       }
+    }
+  }
+
+  private static void createImage(OpenDirectory directory, SnapshotId id, FileDevice member)
+      throws IOException {
+    Path _ = DirectoryPool.createFile(directory, id.imageFileName());
+    Path _ = DirectoryPool.createFile(directory, id.manifestFileName());
+    try (DirectoryFile image = directory.openFile(id.imageFileName());
+        DirectoryFile manifest = directory.openFile(id.manifestFileName())) {
+      member.cloneTo(image, 0, 0, DATA_BYTES);
+      manifest.growTo(Manifest.fileBytes(DATA_BYTES));
     }
   }
 
