@@ -370,6 +370,29 @@ class SnapshotBuildSimulationTest {
     awaitCopiesIn(first, second);
   }
 
+  @Test
+  void aBuildThatKeepsFailingLetsTheOthersPass() throws IOException {
+    start(1, "a", "b", "c");
+    List<SimulatedPoolFile> images = new ArrayList<>();
+    second
+        .builds()
+        .setImageListener(image -> {
+          image.dropWrites(images.isEmpty() ? Integer.MAX_VALUE : 0);
+          images.add(image);
+        });
+    second.disk().images().clear();
+
+    world.run(Duration.ofSeconds(100));
+    assertThat(images).as("the builds during a brief failure").hasSize(1);
+    world.await("the other builds", () -> second.disk().images().size() == 2);
+
+    assertThat(second.disk().images().keySet())
+        .extracting(SnapshotId::name)
+        .containsExactly("a", "b");
+    images.getFirst().dropWrites(0);
+    awaitCopiesIn(first, second);
+  }
+
   /** What happens at a step of the builds and removals. */
   enum Fault {
     KILL_NODE,

@@ -77,6 +77,12 @@ final class SnapshotCopier {
      */
     final Map<UUID, Failure> failures = new ConcurrentHashMap<>();
 
+    /**
+     * For each pool, the snapshot that is built last because it kept failing. There is only one,
+     * because each gap in the order of the builds costs shared blocks.
+     */
+    final Map<UUID, SnapshotId> last = new ConcurrentHashMap<>();
+
     volatile Optional<Map.Entry<Target, Long>> offset = Optional.empty();
   }
 
@@ -221,7 +227,9 @@ final class SnapshotCopier {
   private Optional<Build> next(CopyPlan plan, Progress known) {
     Map<UUID, Optional<Wait>> byPool = new LinkedHashMap<>();
     return plan.builds().stream()
-        .sorted(Comparator.comparing(build -> known.failures.containsKey(build.pool())))
+        .sorted(
+            Comparator.comparing((Build build) -> known.failures.containsKey(build.pool()))
+                .thenComparing(build -> build.id().equals(known.last.get(build.pool()))))
         .filter(build -> waitOf(plan, build, known, byPool).isEmpty())
         .filter(build -> !hasJustFailed(build.pool(), known))
         .findFirst();
@@ -340,7 +348,7 @@ final class SnapshotCopier {
       }
     } catch (ArrayException e) {
       if (!build.snapshot().intactCopies().isEmpty()) {
-        throw e;
+        throw giveWay(build, known, e);
       }
       // One snapshot that cannot be read must not keep the others from being copied.
       postpone(target, new Wait(String.valueOf(e.getMessage()), true), RETRY_IF_UNREADABLE, known);
@@ -351,15 +359,27 @@ final class SnapshotCopier {
         case EXISTS -> {}
         case IN_USE -> {
           if (CopyPlan.copyIn(build.snapshot(), build.pool()).filter(Copy::damaged).isEmpty()) {
-            throw e;
+            throw giveWay(build, known, e);
           }
           String reason = "a program is reading %s in %s".formatted(build.id().label(), label);
           postpone(target, new Wait(reason, false), RETRY_IF_IN_USE, known);
         }
         case NO_SPACE -> throw new IOException(lackOfSpace(label).reason(), e);
-        default -> throw e;
+        default -> throw giveWay(build, known, e);
       }
+    } catch (IOException e) {
+      throw giveWay(build, known, e);
     }
+  }
+
+  /** Lets the pool's other builds pass one that keeps failing, and returns the given cause. */
+  private IOException giveWay(Build build, Progress known, IOException cause) {
+    Failure failure = known.failures.get(build.pool());
+    if (failure != null
+        && context.env().millis() - failure.sinceMillis() >= BRIEF_FAILURE.toMillis()) {
+      known.last.put(build.pool(), build.id());
+    }
+    return cause;
   }
 
   private void postpone(Target target, Wait cause, Duration time, Progress known) {
