@@ -393,6 +393,31 @@ class SnapshotBuildSimulationTest {
     awaitCopiesIn(first, second);
   }
 
+  @Test
+  void aBuildWaitsForTwoRebuildsUnlessTheyArePaused() throws IOException {
+    start(SimulatedVolumes.singleHost(1, 3), "a");
+    world.setSyncSpeed(new SyncSpeed(1, 100));
+    List<String> others = List.of("w", "x");
+    for (String name : others) {
+      var _ = world.create(name, first.label(), second.label());
+      world.execute(node ->
+          node.volumes().replaceMember(name, first.label(), Optional.of(third.label()), false));
+    }
+    world.run(Duration.ofSeconds(2));
+    second.disk().images().clear();
+    world.run(Duration.ofSeconds(10));
+
+    assertThat(work())
+        .containsExactly(
+            new CopyWork(
+                "v", List.of("v@a"), List.of(), "the copies of other volumes come first", false));
+
+    for (String name : others) {
+      world.execute(node -> node.running(name).orElseThrow().sync().pause());
+    }
+    world.await("the build", () -> !second.disk().images().isEmpty());
+  }
+
   /** What happens at a step of the builds and removals. */
   enum Fault {
     KILL_NODE,

@@ -1,5 +1,6 @@
 package io.mirrorctl.volume.snapshot;
 
+import com.google.common.base.Suppliers;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.copy.ImageFiller;
 import io.mirrorctl.core.pool.PoolException;
@@ -82,6 +83,9 @@ final class SnapshotCopier {
      * because each gap in the order of the builds costs shared blocks.
      */
     final Map<UUID, SnapshotId> last = new ConcurrentHashMap<>();
+
+    /** Whether other copies have left no room for the next step. */
+    volatile boolean isQueued;
 
     volatile Optional<Map.Entry<Target, Long>> offset = Optional.empty();
   }
@@ -198,6 +202,7 @@ final class SnapshotCopier {
                       .noneMatch(one ->
                           one.pool().equals(key)
                               && waitOf(plan, one, known, new LinkedHashMap<>()).isEmpty()));
+      known.isQueued = running >= MAX_COPIES && !steps.isRunning(key(plan));
       if (running < MAX_COPIES
           && !steps.isRunning(key(plan))
           && (build.isPresent() || hasSurplus(plan, removed))) {
@@ -221,6 +226,7 @@ final class SnapshotCopier {
     return context.records().cached().all().stream()
         .flatMap(record -> context.host().running(record.uuid()).stream())
         .filter(running -> MemberView.of(running.array()).isRebuilding())
+        .filter(running -> !running.sync().isPaused())
         .count();
   }
 
@@ -388,12 +394,13 @@ final class SnapshotCopier {
 
   /** Returns the unfinished work for the given snapshots. */
   List<CopyWork> report(List<SnapshotInfo> all) {
+    Supplier<Long> rebuilds = Suppliers.memoize(this::rebuildingVolumes);
     return context.records().isLoaded() && context.host().mayAct()
-        ? plans(all).stream().flatMap(plan -> report(plan).stream()).toList()
+        ? plans(all).stream().flatMap(plan -> report(plan, rebuilds).stream()).toList()
         : List.of();
   }
 
-  private Optional<CopyWork> report(CopyPlan plan) {
+  private Optional<CopyWork> report(CopyPlan plan, Supplier<Long> rebuilds) {
     List<String> lacking =
         plan.series().stream().filter(plan::lacksCopy).map(one -> one.record().label()).toList();
     List<String> leaving =
@@ -407,7 +414,7 @@ final class SnapshotCopier {
     if (lacking.isEmpty() && leaving.isEmpty() && builds.isEmpty()) {
       return Optional.empty();
     }
-    Wait state = stateOf(plan, builds, lacking.isEmpty());
+    Wait state = stateOf(plan, builds, lacking.isEmpty(), rebuilds.get());
     // Every transfer would otherwise raise and end a problem.
     if (!state.needsOperator()
         && leaving.isEmpty()
@@ -419,7 +426,7 @@ final class SnapshotCopier {
         new CopyWork(plan.name(), lacking, leaving, state.reason(), state.needsOperator()));
   }
 
-  private Wait stateOf(CopyPlan plan, List<Build> builds, boolean hasAllCopies) {
+  private Wait stateOf(CopyPlan plan, List<Build> builds, boolean hasAllCopies, long rebuilds) {
     Progress known = progress.getOrDefault(plan.array(), new Progress());
     Optional<Failure> failure =
         known.failures.values().stream().min(Comparator.comparingLong(Failure::sinceMillis));
@@ -440,6 +447,10 @@ final class SnapshotCopier {
     if (next.isEmpty()) {
       return waitOf(plan, builds.getFirst(), known, new LinkedHashMap<>())
           .orElse(new Wait("the copying is about to continue", false));
+    }
+    // Only the coordinator knows which builds are running.
+    if (known.isQueued || rebuilds >= MAX_COPIES) {
+      return new Wait("the copies of other volumes come first", false);
     }
     Build build = next.get();
     return new Wait(
