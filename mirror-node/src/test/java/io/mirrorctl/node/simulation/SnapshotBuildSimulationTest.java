@@ -418,6 +418,37 @@ class SnapshotBuildSimulationTest {
     world.await("the build", () -> !second.disk().images().isEmpty());
   }
 
+  @Test
+  void aReplacedPoolHasAReadableLabelAndDelaysNoDeletion() throws IOException {
+    start(1, "a");
+    second.setReachable(false);
+    world.replacePool(second);
+    world.pool(second.label()).disableBuilds();
+    world.run(Duration.ofSeconds(5));
+
+    SnapshotInfo snapshot = snapshots.list().getFirst();
+    assertThat(snapshot.copies())
+        .filteredOn(copy -> copy.pool().equals(second.uuid()))
+        .extracting(SnapshotInfo.Copy::label)
+        .containsExactly("former h2:p");
+
+    long begin = world.simulation().nanos();
+    List<SnapshotInfo.Copy> remaining =
+        world.call(
+            world.anyNode(),
+            node -> {
+              var _ = node.volumes().snapshots().delete("v", "a", false);
+              return node.volumes()
+                  .snapshots()
+                  .awaitRemoval(snapshot.record().uuid(), Duration.ofMinutes(1));
+            });
+    assertThat(remaining).isEmpty();
+    assertThat(Duration.ofNanos(world.simulation().nanos() - begin))
+        .isLessThan(Duration.ofSeconds(5));
+    world.run(Duration.ofSeconds(5));
+    assertThat(snapshots.list()).isEmpty();
+  }
+
   /** What happens at a step of the builds and removals. */
   enum Fault {
     KILL_NODE,

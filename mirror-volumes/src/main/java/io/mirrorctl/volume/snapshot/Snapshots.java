@@ -249,6 +249,7 @@ public final class Snapshots {
           catalog.combine(records.current()).stream()
               .filter(one -> one.record().uuid().equals(snapshot) && one.recorded())
               .flatMap(one -> one.copies().stream())
+              .filter(copy -> !context.host().isReplaced(copy.pool()))
               .toList();
       PoolListings pools = context.pools().cached();
       if (remaining.stream().allMatch(copy -> pools.usable(copy.pool()).isEmpty())

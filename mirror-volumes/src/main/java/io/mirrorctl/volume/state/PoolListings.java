@@ -3,6 +3,7 @@ package io.mirrorctl.volume.state;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.pool.PoolFile;
 import io.mirrorctl.core.pool.PoolStatus;
+import io.mirrorctl.core.pool.PoolSuccession;
 import io.mirrorctl.volume.state.VolumeReport.PoolState;
 import java.util.Comparator;
 import java.util.List;
@@ -40,9 +41,19 @@ public record PoolListings(List<PoolState> all) {
     return all.get(labels.indexOf(label));
   }
 
-  /** Returns {@code HOST:POOL}, or the UUID of an unknown pool. */
+  /**
+   * Returns {@code HOST:POOL}, {@code former HOST:POOL} for a pool that this one has replaced, or
+   * the UUID of an unknown pool. Labels serve as keys, so a pool never gets that of its successor.
+   */
   public String label(UUID pool) {
-    return find(pool).map(state -> state.pool().label()).orElse(pool.toString());
+    return find(pool)
+        .map(state -> state.pool().label())
+        .or(() ->
+            all.stream()
+                .filter(state -> PoolSuccession.hasReplaced(state.pool().uuid(), pool))
+                .findFirst()
+                .map(state -> "former " + state.pool().label()))
+        .orElse(pool.toString());
   }
 
   /** Returns the name by which operators refer to a file. */
