@@ -262,6 +262,30 @@ class StoredDataIT {
   }
 
   @ParameterizedTest
+  @ValueSource(ints = {5, 6})
+  void snapshotsRegainALostAndAnEmptyCopy(int release) throws Exception {
+    HostPrerequisites.requireRoot();
+    Path pools = running.register(MountedImage.create(directory, "xfs", 512)).directory();
+    StoredData.unpack(release, "volumes", directory);
+    Path pool = pools.resolve("b");
+    Path lost = find(pool, "vol@first.*.img");
+    Path empty = find(pool, "vol@second.*.img");
+    Files.delete(lost);
+    Files.delete(find(pool, "vol@first.*.manifest"));
+    Files.write(empty, new byte[0]);
+
+    NodeProcess node = start("n1", "--config=" + file("n1.yaml"));
+    eventually("the copies", () -> Files.exists(lost) && Files.size(empty) > 0);
+    assertThat(node.terminate()).as(node.log()).isZero();
+
+    for (String name : List.of("vol@first", "vol@second")) {
+      MemberFiles.runInProcess(List.of("export", name, file(name).toString(), "--pool=" + pool));
+    }
+    StoredData.assertContent(Files.readAllBytes(file("vol@first")), BLOCKS, FIRST_SNAPSHOT);
+    StoredData.assertContent(Files.readAllBytes(file("vol@second")), BLOCKS, SECOND_SNAPSHOT);
+  }
+
+  @ParameterizedTest
   @ValueSource(ints = {4, 5, 6})
   void setupContinues(int release) throws Exception {
     StoredData.unpack(release, "setup", directory);
