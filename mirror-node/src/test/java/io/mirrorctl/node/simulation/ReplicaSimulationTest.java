@@ -12,6 +12,7 @@ import io.mirrorctl.core.copy.PieceHashes;
 import io.mirrorctl.core.copy.SnapshotReader;
 import io.mirrorctl.volume.replica.ReplicaReport;
 import io.mirrorctl.volume.replica.ReplicaReport.State;
+import io.mirrorctl.volume.replica.Replicas;
 import io.mirrorctl.volume.restore.VolumeCopies;
 import io.mirrorctl.volume.state.ReplicaIds;
 import io.mirrorctl.volume.state.SnapshotPolicy;
@@ -150,6 +151,41 @@ class ReplicaSimulationTest {
     sites.transfer(remote, data);
 
     assertLinkCarried(BLOCKS);
+  }
+
+  @Test
+  void theLinkCarriesNoMoreThanItsLimit() throws IOException {
+    start(SimulatedVolumes.singleHost(1, 2));
+    sites.follow(remote, false);
+
+    List<Long> bytesPerHalfSecond = new ArrayList<>();
+    for (int i = 0; i < 40; i++) {
+      main.run(Duration.ofMillis(500));
+      bytesPerHalfSecond.add(sites.takeLinkBytes());
+    }
+
+    assertThat(sites.snapshots(remote)).containsExactly("replica-1");
+    // The limit allows half of this, and a batch may begin just before the end of an interval.
+    assertThat(bytesPerHalfSecond).allMatch(bytes -> bytes <= Replicas.MIN_BYTES_PER_SECOND);
+  }
+
+  @Test
+  void aFullReplicaSaysSoKeepsItsHistoryAndContinuesLater() throws IOException {
+    startAndFollow();
+    sites.setCut(true);
+    List<String> history = sites.snapshots(remote);
+    remote.pools().forEach(pool -> pool.setCapacity(Math.max(BLOCK, pool.usedBytes())));
+    remote.run(Duration.ofSeconds(10));
+    data = sites.write(main, 0, 4);
+    sites.setCut(false);
+
+    assertThatThrownBy(() -> sites.transfer(remote, data))
+        .hasMessageContaining("no space to spare");
+    assertThat(sites.snapshots(remote)).containsAll(history);
+    assertThat(sites.reports(remote).getFirst().lackOfSpace()).isPresent();
+
+    remote.pools().forEach(pool -> pool.setCapacity(1L << 30));
+    sites.transfer(remote, data);
   }
 
   @Test
