@@ -234,7 +234,10 @@ class ReplicaSimulationTest {
   }
 
   private void keep(SnapshotPolicy policy) throws IOException {
-    remote.execute(node -> node.volumes().replicas().keep("v", policy, false).orElseThrow());
+    assertThat(
+            remote.<Optional<?>>call(
+                remote.anyNode(), node -> node.volumes().replicas().keep("v", policy, false)))
+        .isPresent();
   }
 
   private void forget() throws IOException {
