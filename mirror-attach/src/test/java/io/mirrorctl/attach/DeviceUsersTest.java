@@ -39,7 +39,7 @@ class DeviceUsersTest {
   void createDevice() throws IOException {
     data = Files.createDirectory(directory.resolve("data"));
     HostPrerequisites.requireRoot();
-    HostPrerequisites.requirePrograms("mkfs.ext4", "fsfreeze", "unshare");
+    HostPrerequisites.requirePrograms("mkfs.ext4", "fsfreeze");
     disk = newDisk("image");
   }
 
@@ -71,15 +71,16 @@ class DeviceUsersTest {
     ExternalProgramRunner.run("mount", device.toString(), data.toString());
   }
 
-  /** Starts a process that opens a device in a {@code /dev} of its own, like a container. */
-  private ProcessHandle open(Path device, String name, String redirection) throws IOException {
+  /**
+   * Starts a process that opens a device under a name of its own, like a container. It gets no
+   * mount namespace, whose copies of the mounts would keep the devices of concurrent tests busy.
+   */
+  private ProcessHandle open(Path device, String redirection) throws IOException {
     String numbers = Files.readString(BlockDeviceBackend.sysfsPath(device, "dev")).strip();
     String script =
-        "mount -t tmpfs none /dev && mknod %1$s b %2$s && exec 3%3$s%1$s && echo open && exec sleep 1000"
-            .formatted(name, numbers.replace(':', ' '), redirection);
-    Process process =
-        new ProcessBuilder("unshare", "--mount", "--propagation=private", "sh", "-c", script)
-            .start();
+        "mknod %1$s b %2$s && exec 3%3$s%1$s && rm %1$s && echo open && exec sleep 1000"
+            .formatted("/dev/mirrorctl-test-$$", numbers.replace(':', ' '), redirection);
+    Process process = new ProcessBuilder("sh", "-c", script).start();
     processes.add(process);
     try (BufferedReader output = process.inputReader()) {
       assertThat(output.readLine()).isEqualTo("open");
@@ -89,8 +90,8 @@ class DeviceUsersTest {
 
   @Test
   void aDeviceIsRecognizedByItsNumberInsteadOfItsName() throws IOException {
-    ProcessHandle user = open(disk, "/dev/xvda", "<");
-    ProcessHandle stranger = open(newDisk("other"), disk.toString(), "<");
+    ProcessHandle user = open(disk, "<");
+    ProcessHandle stranger = open(newDisk("other"), "<");
 
     assertThat(OpenFileProcessFinder.findUsers(List.of(disk)))
         .contains(user)
@@ -158,9 +159,9 @@ class DeviceUsersTest {
 
   @Test
   void onlyTheForeignWritersOfTheAttachedDeviceAreKilled() throws IOException {
-    ProcessHandle guest = open(disk, "/dev/xvda", "<>");
-    var _ = open(disk, disk.toString(), "<");
-    var _ = open(newDisk("other"), disk.toString(), "<>");
+    ProcessHandle guest = open(disk, "<>");
+    var _ = open(disk, "<");
+    var _ = open(newDisk("other"), "<>");
     List<String> notes = new ArrayList<>();
     try (var _ = FileChannel.open(disk, StandardOpenOption.WRITE)) {
       assertThat(OpenFileProcessFinder.findForeignWriters(List.of(disk))).containsExactly(guest);
