@@ -16,6 +16,7 @@ import java.io.IOException;
 import java.io.PrintWriter;
 import java.io.StringWriter;
 import java.io.UncheckedIOException;
+import java.lang.foreign.Arena;
 import java.nio.ByteBuffer;
 import java.nio.channels.FileChannel;
 import java.nio.file.Path;
@@ -98,10 +99,13 @@ final class MemberFiles {
     Superblock own = superblock(a);
     long start = own.dataOffset() * SectorRange.SECTOR_BYTES;
     long length = own.size() * SectorRange.SECTOR_BYTES;
+    // A mapping without an arena would keep its file system mounted until a garbage collection.
     try (var left = FileChannel.open(a, StandardOpenOption.READ);
-        var right = FileChannel.open(b, StandardOpenOption.READ)) {
-      return left.map(FileChannel.MapMode.READ_ONLY, start, length)
-          .equals(right.map(FileChannel.MapMode.READ_ONLY, start, length));
+        var right = FileChannel.open(b, StandardOpenOption.READ);
+        Arena arena = Arena.ofConfined()) {
+      return left.map(FileChannel.MapMode.READ_ONLY, start, length, arena)
+              .mismatch(right.map(FileChannel.MapMode.READ_ONLY, start, length, arena))
+          < 0;
     }
   }
 
