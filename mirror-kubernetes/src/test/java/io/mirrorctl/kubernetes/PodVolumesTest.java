@@ -154,8 +154,12 @@ class PodVolumesTest {
     assertThat(first.mirrorctl("detach", volume.substring(0, volume.indexOf('/')), "--force"))
         .isEqualTo(ExitCode.PROTECTED.code());
 
-    // A pod with the host's root directory has a private copy of all mounts.
-    Process copy = new ProcessBuilder("unshare", "--mount", "sh", "-c", "echo; exec cat").start();
+    // A pod with the host's root directory has a private copy of all mounts. It drops those of
+    // concurrent tests, whose devices it would keep busy.
+    String pod =
+        "awk '$2 ~ /junit/ { print $2 }' /proc/mounts | grep -vF \"$0\" | xargs -r umount -lq; echo; exec cat";
+    Process copy =
+        new ProcessBuilder("unshare", "--mount", "sh", "-c", pod, directory.toString()).start();
     try {
       assertThat(copy.getInputStream().read()).isEqualTo('\n');
       remove(first, volume, mount);
