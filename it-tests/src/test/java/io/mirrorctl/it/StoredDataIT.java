@@ -49,12 +49,14 @@ import java.nio.channels.FileChannel;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.HashSet;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
 import java.util.function.IntFunction;
@@ -229,8 +231,12 @@ class StoredDataIT {
       StoredData.assertContent(Files.readAllBytes(image), BLOCKS, SECOND_SNAPSHOT);
     }
 
+    Instant started = Instant.now();
     NodeProcess node = start("n1", "--config=" + file("n1.yaml"));
     assertVolume(release, node);
+    if (release >= 6) {
+      endSchedule(node, started);
+    }
     run(node, "check", "vol", "--convert");
     assertThat(MemberFiles.sameData(members.getFirst(), members.getLast())).isTrue();
     for (Path member : members) {
@@ -368,6 +374,26 @@ class StoredDataIT {
           .singleElement()
           .satisfies(schedule -> assertThat(schedule.keep()).contains("daily=7"));
     }
+  }
+
+  /**
+   * Awaits the snapshot that the stored schedule takes at once, and deletes it. It may have caught
+   * the planted corruption before a read repaired that, and a check would then report the damage.
+   */
+  private static void endSchedule(NodeProcess node, Instant started) {
+    SnapshotDetail taken =
+        await("the scheduled snapshot")
+            .atMost(TestTimeout.AFTER)
+            .until(
+                () ->
+                    ask(node, new NodeRequest.Snapshots()).stream()
+                        .filter(one -> one.state().equals(SnapshotDetail.READY))
+                        .filter(one -> one.time().isAfter(started))
+                        .findAny(),
+                Optional::isPresent)
+            .orElseThrow();
+    run(node, "snapshot", "vol", "--keep=off");
+    run(node, "delete", taken.name(), "--force");
   }
 
   private void assertSnapshot(NodeProcess node, String name, IntFunction<String> writers)
