@@ -352,6 +352,12 @@ public final class NbdProtocolConstants {
    */
   public static final int INFO_BLOCK_SIZE = 3;
 
+  /**
+   * A private information reply that tells a node on a Unix socket which file a pool exports: the
+   * device number and the inode (8 bytes each), and the absolute path in UTF-8.
+   */
+  public static final int INFO_LOCAL_FILE = 0x4d52;
+
   // ---- metadata contexts -------------------------------------------------------------------
 
   public static final String CONTEXT_BASE_ALLOCATION = "base:allocation";

@@ -6,6 +6,7 @@ import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.LocalFile;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.pool.PoolException.Reason;
@@ -23,7 +24,7 @@ import java.util.Set;
  * <p>An unfinished image keeps blocks allocated. If a change of any member of the pool fails for
  * lack of space, the image is therefore removed, and the change is tried again.
  */
-public final class PreservingDevice implements BlockDevice {
+public final class PreservingDevice implements BlockDevice, LocalFile.Source {
   private final BlockDevice file;
   private final ImageSlot slot;
   private volatile boolean closed;
@@ -44,6 +45,11 @@ public final class PreservingDevice implements BlockDevice {
 
   BlockDevice file() {
     return file;
+  }
+
+  @Override
+  public Optional<LocalFile> localFile() {
+    return LocalFile.of(file);
   }
 
   boolean isClosed() {

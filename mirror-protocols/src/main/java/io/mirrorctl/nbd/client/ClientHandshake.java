@@ -10,6 +10,7 @@ import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DiskServerShutdownListener.Vote;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.LocalFile;
 import io.mirrorctl.core.block.LostSession;
 import io.mirrorctl.core.pool.FileOpeningException;
 import io.mirrorctl.nbd.DiskClientIdentity;
@@ -53,6 +54,7 @@ final class ClientHandshake {
    */
   private static final int MAX_REPLIES = 64;
 
+  private final ClientSocket socket;
   private final HandshakeOptionChannel server;
   private final NbdUri uri;
   private final NbdClientTls tls;
@@ -62,6 +64,7 @@ final class ClientHandshake {
   private boolean identified;
 
   private boolean endsSessions;
+  private Optional<LocalFile> localFile = Optional.empty();
 
   /** Exchanges greetings with the server on a new connection, and starts TLS where it applies. */
   ClientHandshake(ClientSocket socket, NbdUri uri, NbdClientTls tls, Deadline deadline)
@@ -69,6 +72,7 @@ final class ClientHandshake {
     this.server = new HandshakeOptionChannel(socket, deadline);
     this.uri = uri;
     this.tls = tls;
+    this.socket = socket;
     server.greet();
     server.startTls(tls, uri);
   }
@@ -414,8 +418,28 @@ final class ClientHandshake {
       return Optional.empty();
     }
     server.readReply(option).requireAck();
+    return decodePath(reply.data());
+  }
+
+  /** Returns the file that the server has named for the export that it has granted, if any. */
+  Optional<LocalFile> localFile() {
+    return localFile;
+  }
+
+  private Optional<LocalFile> decodeLocalFile(ByteBuffer info) throws ProtocolViolation {
+    if (info.remaining() < 2 * Long.BYTES) {
+      throw new ProtocolViolation("received export information with an invalid length");
+    }
+    long fileSystem = info.getLong();
+    long inode = info.getLong();
+    return decodePath(info)
+        .filter(path -> String.valueOf(path.getFileName()).equals(uri.export()))
+        .map(path -> new LocalFile(path, fileSystem, inode));
+  }
+
+  private static Optional<Path> decodePath(ByteBuffer text) {
     try {
-      return Optional.of(Path.of(UTF_8.decode(reply.data()).toString())).filter(Path::isAbsolute);
+      return Optional.of(Path.of(UTF_8.decode(text).toString())).filter(Path::isAbsolute);
     } catch (InvalidPathException e) {
       return Optional.empty();
     }
@@ -486,12 +510,17 @@ final class ClientHandshake {
   private NegotiatedExport requestExport(int option, boolean structured, OptionalInt context)
       throws IOException {
     byte[] export = uri.export().getBytes(UTF_8);
-    ByteBuffer request = ByteBuffer.allocate(4 + export.length + 2 + 2 + 2);
+    boolean wantsFile = storageId.isPresent() && socket.hasServerOfSameUser();
+    int types = wantsFile ? 3 : 2;
+    ByteBuffer request = ByteBuffer.allocate(4 + export.length + 2 + 2 * types);
     request.putInt(export.length).put(export);
     request
-        .putShort((short) 2)
+        .putShort((short) types)
         .putShort((short) NbdProtocolConstants.INFO_BLOCK_SIZE)
         .putShort((short) NbdProtocolConstants.INFO_DESCRIPTION);
+    if (wantsFile) {
+      request.putShort((short) NbdProtocolConstants.INFO_LOCAL_FILE);
+    }
     server.sendOption(option, request.array());
     Optional<ByteBuffer> sizeAndFlags = Optional.empty();
     BlockSizes sizes = NegotiatedExport.DEFAULT_SIZES;
@@ -535,6 +564,8 @@ final class ClientHandshake {
         case NbdProtocolConstants.INFO_BLOCK_SIZE ->
             sizes = NegotiatedExport.sizesFor(info.getInt(), info.getInt(), info.getInt());
         case NbdProtocolConstants.INFO_DESCRIPTION -> description = UTF_8.decode(info).toString();
+        case NbdProtocolConstants.INFO_LOCAL_FILE ->
+            localFile = wantsFile ? decodeLocalFile(info) : Optional.empty();
         default -> {}
       }
     }

@@ -41,6 +41,7 @@ final class ClientSession {
   private final NegotiatedExport export;
   private final Map<Integer, Long> fencedNodes;
   private final Optional<SessionId> id;
+  private final Optional<DirectReader> directReader;
   private final List<NbdClientConnection> connections = new ArrayList<>();
 
   @GuardedBy("this")
@@ -53,7 +54,11 @@ final class ClientSession {
   private volatile boolean verifying;
 
   private ClientSession(
-      NegotiatedExport export, Map<Integer, Long> fencedNodes, Optional<SessionId> id) {
+      NegotiatedExport export,
+      Map<Integer, Long> fencedNodes,
+      Optional<SessionId> id,
+      Optional<DirectReader> directReader) {
+    this.directReader = directReader;
     this.export = export;
     this.fencedNodes = fencedNodes;
     this.id = id;
@@ -155,7 +160,10 @@ final class ClientSession {
       }
       var session =
           new ClientSession(
-              export, export.storageId().isPresent() ? pendingFences : Map.of(), Optional.of(id));
+              export,
+              export.storageId().isPresent() ? pendingFences : Map.of(),
+              Optional.of(id),
+              first.handshake().localFile().map(file -> new DirectReader(file, setup.env())));
       session.start(setup, sockets);
       opened = true;
       return session;
@@ -222,7 +230,7 @@ final class ClientSession {
       if (export.isEmpty()) {
         return Optional.empty();
       }
-      var session = new ClientSession(export.get(), Map.of(), Optional.empty());
+      var session = new ClientSession(export.get(), Map.of(), Optional.empty(), Optional.empty());
       session.start(setup, List.of(socket));
       opened = true;
       return Optional.of(session);
@@ -295,6 +303,7 @@ final class ClientSession {
   }
 
   private synchronized void onConnectionEnded(NbdClientConnection connection) {
+    directReader.ifPresent(DirectReader::close);
     running--;
     if (reason == null) {
       reason = connection.reason();
@@ -369,6 +378,11 @@ final class ClientSession {
     return leastLoaded().submit(request, batch, fallback);
   }
 
+  /** Returns the reader of the exported file, if the server has named a file of this host. */
+  Optional<DirectReader> directReader() {
+    return directReader;
+  }
+
   private NbdClientConnection leastLoaded() {
     NbdClientConnection chosen = connections.getFirst();
     if (connections.size() > 1) {
@@ -390,11 +404,13 @@ final class ClientSession {
    * @param disconnectCookie the cookie to send with the disconnect request
    */
   void finish(long disconnectCookie) {
+    directReader.ifPresent(DirectReader::close);
     connections.forEach(c -> c.finish(disconnectCookie));
   }
 
   /** Ends the session immediately. */
   void abort(IOException cause) {
+    directReader.ifPresent(DirectReader::close);
     connections.forEach(c -> c.abort(cause));
   }
 

@@ -135,6 +135,18 @@ final class ClientSocket implements Closeable {
         || user.equals(Files.getOwner(socket.resolveSibling("..").normalize()));
   }
 
+  /**
+   * Returns whether this connection uses a local socket whose server runs as the same user as this
+   * process. Such a server gains nothing by making this process open a file.
+   */
+  boolean hasServerOfSameUser() throws IOException {
+    return usesLocalSocket
+        && channel
+            .getOption(ExtendedSocketOptions.SO_PEERCRED)
+            .user()
+            .equals(Files.getOwner(Path.of("/proc/self")));
+  }
+
   /** Returns whether this connection, which leads to the given export, must start TLS. */
   boolean needsTls(NbdUri uri) {
     return uri.tls() && !usesLocalSocket;

@@ -359,7 +359,8 @@ public final class NbdDevice
 
   /**
    * Starts an asynchronous transfer if there is a connection. If the transfer is not started, the
-   * caller falls back to a blocking request, which waits for a connection.
+   * caller falls back to a blocking request, which waits for a connection. A read may bypass the
+   * server; see {@link DirectReader}.
    */
   @Override
   public boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
@@ -370,7 +371,15 @@ public final class NbdDevice
             && !(transfer.isWrite()
                 ? features.contains(DeviceFeature.READ_ONLY)
                 : buffer.isReadOnly());
-    return possible && link.submit(NbdRequest.of(transfer, offset, buffer, export, name), batch);
+    if (!possible) {
+      return false;
+    }
+    Optional<DirectReader> direct = transfer.isWrite() ? Optional.empty() : link.directReader();
+    if (direct.isPresent() && direct.get().start(batch, offset, buffer, transfer)) {
+      return true;
+    }
+    Transfer sent = direct.isPresent() ? direct.get().timed(transfer) : transfer;
+    return link.submit(NbdRequest.of(sent, offset, buffer, export, name), batch);
   }
 
   @Override

@@ -223,6 +223,12 @@ final class ReconnectingServerLink {
     return current != null && current.submit(request, batch, this::submit);
   }
 
+  /** Returns the direct reader of the session that accepts requests, if it has one. */
+  Optional<DirectReader> directReader() {
+    ClientSession current = usableSession;
+    return current == null ? Optional.empty() : current.directReader();
+  }
+
   /** Throws an exception if the device is closed. */
   synchronized void checkOpen(String device) throws DeviceException {
     if (closing) {

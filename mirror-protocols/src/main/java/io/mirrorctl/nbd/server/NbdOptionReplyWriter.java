@@ -4,6 +4,7 @@ import com.google.common.io.ByteArrayDataOutput;
 import com.google.common.io.ByteStreams;
 import com.google.common.primitives.Bytes;
 import io.mirrorctl.core.block.BlockSizes;
+import io.mirrorctl.core.block.LocalFile;
 import io.mirrorctl.nbd.NbdProtocolConstants;
 import io.mirrorctl.nbd.PoolProtocol;
 import io.mirrorctl.nbd.SharedAttachLock;
@@ -160,6 +161,15 @@ final class NbdOptionReplyWriter {
     out.writeShort(info);
     out.write(bytes);
     return this;
+  }
+
+  void localFile(LocalFile file) {
+    byte[] path = file.path().toString().getBytes(StandardCharsets.UTF_8);
+    writeHeader(NbdProtocolConstants.REP_INFO, Short.BYTES + 2 * Long.BYTES + path.length);
+    out.writeShort(NbdProtocolConstants.INFO_LOCAL_FILE);
+    out.writeLong(file.fileSystem());
+    out.writeLong(file.inode());
+    out.write(path);
   }
 
   private void writeHeader(int type, int length) {

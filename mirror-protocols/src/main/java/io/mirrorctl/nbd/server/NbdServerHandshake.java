@@ -2,6 +2,7 @@ package io.mirrorctl.nbd.server;
 
 import com.google.common.base.CharMatcher;
 import io.mirrorctl.core.block.DiskServerShutdownListener.Vote;
+import io.mirrorctl.core.block.LocalFile;
 import io.mirrorctl.core.pool.FileOpeningException;
 import io.mirrorctl.nbd.DiskClientIdentity;
 import io.mirrorctl.nbd.DiskServerHealthSource;
@@ -391,6 +392,12 @@ final class NbdServerHandshake {
     }
     if (wanted.contains(NbdProtocolConstants.INFO_DESCRIPTION) && !export.description().isEmpty()) {
       replies.textInfo(NbdProtocolConstants.INFO_DESCRIPTION, export.description());
+    }
+    if (wanted.contains(NbdProtocolConstants.INFO_LOCAL_FILE)
+        && client instanceof DiskClientIdentity.Member
+        && transport.socket().peerPort() < 0
+        && export.device() instanceof LocalFile.Source source) {
+      source.localFile().ifPresent(replies::localFile);
     }
     // The block sizes are sent even if the client did not request them, because a client such as
     // nbd-client may have obtained the block size from another source.

@@ -1,6 +1,7 @@
 package io.mirrorctl.node.daemon.status;
 
 import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.LocalFile;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.DirectoryPool;
 import io.mirrorctl.nbd.DiskServerHealthSource;
@@ -42,7 +43,8 @@ public final class MonitoredPool implements HttpEndpoint.Source, Closeable {
   }
 
   /** A member file, through which nodes obtain the report on this host. */
-  private final class ExportedFile extends MeteredDevice implements DiskServerHealthSource {
+  private final class ExportedFile extends MeteredDevice
+      implements DiskServerHealthSource, LocalFile.Source {
     ExportedFile(BlockDevice file) {
       super(file, env.ticker());
     }
@@ -56,6 +58,11 @@ public final class MonitoredPool implements HttpEndpoint.Source, Closeable {
     @Override
     public String hostReport() {
       return health.hostReport();
+    }
+
+    @Override
+    public Optional<LocalFile> localFile() {
+      return LocalFile.of(device());
     }
   }
 
