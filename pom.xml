@@ -4,7 +4,7 @@
 
   <groupId>io.mirrorctl</groupId>
   <artifactId>mirrorctl-parent</artifactId>
-  <version>0.6.0</version>
+  <version>0.7.0</version>
   <packaging>pom</packaging>
   <name>mirrorctl</name>
   <description>A clustered RAID1 mirror in user space</description>

@@ -4,7 +4,7 @@
   <parent>
     <groupId>io.mirrorctl</groupId>
     <artifactId>mirrorctl-parent</artifactId>
-    <version>0.6.0</version>
+    <version>0.7.0</version>
   </parent>
   <artifactId>it-tests</artifactId>
   <name>it-tests</name>

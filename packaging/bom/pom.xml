@@ -5,7 +5,7 @@
   <!-- This POM has no parent, so that projects that import it do not inherit all of the parent's dependency versions. -->
   <groupId>io.mirrorctl</groupId>
   <artifactId>mirrorctl-bom</artifactId>
-  <version>0.6.0</version>
+  <version>0.7.0</version>
   <packaging>pom</packaging>
   <name>mirrorctl-bom</name>
   <description>The bill of materials, which lists compatible versions of mirrorctl's modules</description>
