@@ -66,6 +66,15 @@ public final class FuseFaultyFile implements AutoCloseable {
     daemon.kill();
   }
 
+  /** Makes every subsequent request wait until {@link #resume}. */
+  public void hang() {
+    daemon.pause();
+  }
+
+  public void resume() {
+    daemon.resume();
+  }
+
   /** Stops the daemon and removes the mount. The image is kept. */
   @Override
   public void close() {

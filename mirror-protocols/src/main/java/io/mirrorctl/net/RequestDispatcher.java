@@ -319,6 +319,7 @@ public final class RequestDispatcher<Q, R>
     }
     unpipelined = isUnpipelined();
     Batch batch = batches.acquire();
+    batch.setAwaited(unpipelined);
     if (!start(request, batch)) {
       batches.release(batch);
       return new Work<>(null, request, unpipelined);

@@ -67,6 +67,7 @@ final class AioBatch implements Batch {
 
   private final int[] selected = new int[MAX_REQUESTS];
   private int count;
+  private boolean awaited;
 
   /**
    * Whether the requests in this batch differ in what can block their submission; see {@link
@@ -188,6 +189,16 @@ final class AioBatch implements Batch {
   @Override
   public void onSubmit(Runnable action) {
     nonAioBatch.onSubmit(action);
+  }
+
+  @Override
+  public void setAwaited(boolean awaited) {
+    this.awaited = awaited;
+  }
+
+  @Override
+  public boolean isAwaited() {
+    return awaited;
   }
 
   @Override

@@ -11,8 +11,8 @@ import java.lang.invoke.MethodHandle;
 import java.lang.invoke.VarHandle;
 
 /**
- * A helper that makes the Linux AIO system calls on x86_64 and aarch64. The C library has no
- * wrappers for these calls.
+ * A helper that makes the system calls of Linux AIO and io_uring on x86_64 and aarch64. The C
+ * library has no wrappers for these calls.
  *
  * <p>Threading: an instance is used by one thread at a time, because it holds the memory for errno.
  */
@@ -21,6 +21,7 @@ final class AioSystemCalls {
   static final int IO_DESTROY = number(207, 1);
   static final int IO_GETEVENTS = number(208, 4);
   static final int IO_SUBMIT = number(209, 2);
+  static final int MMAP = number(9, 222);
 
   private static final ValueLayout.OfLong LONG = ValueLayout.JAVA_LONG;
 

@@ -26,9 +26,23 @@ public interface Batch {
    * devices that keep their own queue of started transfers. The action runs only once, even if it
    * is registered several times.
    *
-   * @param action the action, which must neither block nor throw
+   * @param action the action, which must not throw, and must not block unless {@link #isAwaited}
    */
   void onSubmit(Runnable action);
+
+  /**
+   * Declares whether the caller fills this batch with a single client request, and then has nothing
+   * to do until that request completes. The value applies until it is set again.
+   */
+  default void setAwaited(boolean awaited) {}
+
+  /**
+   * Returns the value of {@link #setAwaited}. If it is true, an {@linkplain #onSubmit action} may
+   * wait a few milliseconds for its transfer, and complete it.
+   */
+  default boolean isAwaited() {
+    return false;
+  }
 
   /** Starts all transfers that were added. The batch is then empty and may be filled again. */
   void submit();

@@ -1,6 +1,5 @@
 package io.mirrorctl.core.block;
 
-import java.io.IOException;
 import java.nio.file.Path;
 import java.util.Optional;
 
@@ -31,19 +30,5 @@ public record LocalFile(Path path, long fileSystem, long inode) {
                   file.status().inode()));
       default -> Optional.empty();
     };
-  }
-
-  /**
-   * Opens the file for direct reads, without a lock.
-   *
-   * @throws DeviceException if this process cannot open the path, or finds another file there
-   */
-  public FileDevice openForReading() throws IOException {
-    FileDevice file = FileDevice.open(path, new DeviceAccess.ReadOnly());
-    if (!of(file).equals(Optional.of(this))) {
-      file.close();
-      throw new DeviceException(IoFailure.GONE, path + " leads to another file");
-    }
-    return file;
   }
 }

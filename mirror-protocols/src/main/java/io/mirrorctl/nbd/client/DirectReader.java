@@ -1,8 +1,7 @@
 package io.mirrorctl.nbd.client;
 
-import io.mirrorctl.core.block.Batch;
-import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.block.LocalFile;
+import io.mirrorctl.core.block.TimedFileReader;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
@@ -22,7 +21,7 @@ import org.jspecify.annotations.Nullable;
  * slow, hangs or has fenced this node therefore soon gets all reads again, and its timeouts and
  * errors apply as usual.
  *
- * <p>Threading: thread-safe. No method blocks.
+ * <p>Threading: thread-safe.
  */
 final class DirectReader {
   private static final System.Logger LOG = System.getLogger(DirectReader.class.getName());
@@ -43,7 +42,7 @@ final class DirectReader {
   private final Env env;
   private final AtomicBoolean holding = new AtomicBoolean();
   private final CountDownLatch closed = new CountDownLatch(1);
-  private volatile @Nullable FileDevice file;
+  private volatile @Nullable TimedFileReader file;
   private volatile long permitEndNanos;
 
   DirectReader(LocalFile identity, Env env) {
@@ -53,32 +52,20 @@ final class DirectReader {
   }
 
   /**
-   * Adds a read of the file to the batch. If the read fails, it ends as {@link
-   * Transfer.Outcome#UNFINISHED}, so that its repetition gets the server's verdict.
+   * Tries to fill a buffer from the file, without changing its position. This method waits for at
+   * most {@link #QUICK_READ}.
    *
    * @return false if the caller must send the read to the server, as {@link #timed}
    */
-  boolean start(Batch batch, long offset, ByteBuffer into, Transfer read) {
+  boolean tryRead(long offset, ByteBuffer into) {
     if (env.ticker().read() - permitEndNanos >= 0 || closed.getCount() == 0) {
       return false;
     }
-    FileDevice open = file;
-    if (open == null) {
-      if (holding.compareAndSet(false, true)) {
-        env.ioWhenPossible(this::hold);
-      }
-      return false;
+    TimedFileReader open = file;
+    if (open == null && holding.compareAndSet(false, true)) {
+      env.ioWhenPossible(this::hold);
     }
-    return open.start(
-        batch,
-        offset,
-        into,
-        new Transfer.Forwarded(read) {
-          @Override
-          public void ended(Outcome outcome) {
-            passed.ended(outcome.equals(Outcome.DONE) ? outcome : Outcome.UNFINISHED);
-          }
-        });
+    return open != null && open.tryRead(offset, into, QUICK_READ);
   }
 
   /** Wraps a read that is about to be sent to the server, so that it can renew the permit. */
@@ -101,9 +88,9 @@ final class DirectReader {
     closed.countDown();
   }
 
-  /** Keeps the file open for a while. Opening it again later also finds its new size. */
+  /** Keeps the file open for a while. The next read after that opens it again. */
   private void hold() {
-    try (FileDevice opened = tryOpen()) {
+    try (TimedFileReader opened = tryOpen()) {
       file = opened;
       boolean _ = closed.await(HOLD.toNanos(), TimeUnit.NANOSECONDS);
     } catch (IOException e) {
@@ -116,9 +103,9 @@ final class DirectReader {
     }
   }
 
-  private @Nullable FileDevice tryOpen() {
+  private @Nullable TimedFileReader tryOpen() {
     try {
-      return identity.openForReading();
+      return TimedFileReader.isSupported() ? TimedFileReader.open(identity) : null;
     } catch (IOException e) { // For example, the server runs in a container with its own mounts.
       LOG.log(Level.DEBUG, "all reads go to the pool server: {0}", e.getMessage());
       return null;

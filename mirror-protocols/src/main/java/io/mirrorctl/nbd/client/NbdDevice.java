@@ -359,8 +359,8 @@ public final class NbdDevice
 
   /**
    * Starts an asynchronous transfer if there is a connection. If the transfer is not started, the
-   * caller falls back to a blocking request, which waits for a connection. A read may bypass the
-   * server; see {@link DirectReader}.
+   * caller falls back to a blocking request, which waits for a connection. A read that its caller
+   * awaits may bypass the server; see {@link DirectReader}.
    */
   @Override
   public boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
@@ -374,12 +374,21 @@ public final class NbdDevice
     if (!possible) {
       return false;
     }
-    Optional<DirectReader> direct = transfer.isWrite() ? Optional.empty() : link.directReader();
-    if (direct.isPresent() && direct.get().start(batch, offset, buffer, transfer)) {
-      return true;
+    Optional<DirectReader> direct =
+        batch.isAwaited() && !transfer.isWrite() ? link.directReader() : Optional.empty();
+    if (direct.isEmpty()) {
+      return link.submit(NbdRequest.of(transfer, offset, buffer, export, name), batch);
     }
-    Transfer sent = direct.isPresent() ? direct.get().timed(transfer) : transfer;
-    return link.submit(NbdRequest.of(sent, offset, buffer, export, name), batch);
+    batch.onSubmit(() -> readAwaited(direct.get(), offset, buffer, transfer));
+    return true;
+  }
+
+  private void readAwaited(DirectReader direct, long offset, ByteBuffer into, Transfer read) {
+    if (read.mayBegin() && direct.tryRead(offset, into)) {
+      read.ended(Transfer.Outcome.DONE);
+    } else {
+      link.submit(NbdRequest.of(direct.timed(read), offset, into, export, name));
+    }
   }
 
   @Override

@@ -15,6 +15,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.block.LocalFile;
+import io.mirrorctl.core.block.TimedFileReader;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.Transfer.Outcome;
 import io.mirrorctl.core.block.WriteOption;
@@ -23,6 +24,7 @@ import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.pool.DirectoryPool;
 import io.mirrorctl.core.pool.MemberFileName;
 import io.mirrorctl.core.pool.MemberFileSize;
+import io.mirrorctl.core.pool.MountedImage;
 import io.mirrorctl.core.pool.PoolMarker;
 import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.nbd.NbdClientTls;
@@ -48,6 +50,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.stream.Stream;
+import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.BeforeEach;
@@ -64,6 +67,7 @@ class DirectReaderTest {
   private static final MemberFileName MEMBER = new MemberFileName("db", new UUID(1, 1), 1, false);
 
   @TempDir static Path shared;
+  private static MountedImage xfs;
   private static Certificates certificates;
   private static NbdClientTls trusted;
 
@@ -82,6 +86,8 @@ class DirectReaderTest {
   private NbdDevice device;
   private volatile CountedFile exported;
   private long serverDescriptors;
+  private Batch batch;
+  private boolean awaited = true;
 
   private final class CountedFile extends ForwardingDevice implements LocalFile.Source {
     private final BlockDevice member;
@@ -105,10 +111,12 @@ class DirectReaderTest {
   }
 
   @BeforeAll
-  static void createCertificates() throws Exception {
-    String type = Files.getFileStore(shared).type();
+  static void prepare() throws Exception {
+    HostPrerequisites.requireRoot();
     HostPrerequisites.require(
-        type.matches("ext4|xfs|btrfs"), "a temporary directory on ext4, XFS or btrfs");
+        AioEngine.ofProcess().isPresent() && TimedFileReader.isSupported(),
+        "Linux AIO and io_uring");
+    xfs = MountedImage.create(shared.toRealPath(), "xfs", 512);
     certificates = new Certificates(shared.resolve("pki"), "localhost");
     trusted =
         certificates
@@ -116,9 +124,16 @@ class DirectReaderTest {
             .presenting(certificates.file("client-cert.pem"), certificates.file("client-key.pem"));
   }
 
+  @AfterAll
+  static void unmount() throws IOException {
+    if (xfs != null) {
+      xfs.close();
+    }
+  }
+
   @BeforeEach
   void start() throws Exception {
-    Path files = Files.createDirectory(directory.toRealPath().resolve("pool"));
+    Path files = Files.createTempDirectory(xfs.directory(), "pool");
     file = files.resolve(MEMBER.toString());
     UUID uuid = PoolMarker.adopt(files, Optional.of("c"), OptionalDouble.empty(), env).uuid();
     pool =
@@ -139,6 +154,7 @@ class DirectReaderTest {
     remote = new RemotePool(uri, uuid, trusted, Optional.of(node(1, 6)), env);
     remote.claim("c");
     remote.create(MEMBER, MemberFileSize.sparse(2 * BLOCK));
+    batch = AioEngine.ofProcess().orElseThrow().blockingBatch();
     Ticker still =
         new Ticker() {
           @Override
@@ -171,7 +187,7 @@ class DirectReaderTest {
   /** Reads a block asynchronously. The result is empty if the device declines. */
   private Optional<Outcome> read(long offset) {
     var outcome = new CompletableFuture<Outcome>();
-    Batch batch = AioEngine.threadBatch().orElseThrow();
+    batch.setAwaited(awaited);
     if (!device.start(
         batch, offset, data.clear().put(0, (byte) -1), Transfer.read(outcome::complete))) {
       return Optional.empty();
@@ -240,30 +256,51 @@ class DirectReaderTest {
   }
 
   @Test
-  void aReadAfterARequestForAFenceGoesToTheServer() {
-    device.fenceBeforeNextRequest(Map.of(3, 8L));
+  void aReadAmongOthersGoesToTheServer() {
+    awaited = false;
 
     assertThat(isReadDirectly(0)).isFalse();
   }
 
   @Test
-  void aFencedNodeStopsReading() throws Exception {
+  void aStartedReadWaitsForAFenceThatWasRequestedMeanwhile() {
+    var outcome = new CompletableFuture<Outcome>();
+    int before = serverReads.get();
+    assertThat(device.start(batch, 0, data, Transfer.read(outcome::complete))).isTrue();
+
+    device.fenceBeforeNextRequest(Map.of(3, 8L));
+    batch.submit();
+
+    eventually(() -> {
+      nodeNanos.addAndGet(1_000_000); // The delay before a reconnection must pass.
+      return outcome.isDone();
+    });
+    assertThat(outcome).isCompletedWithValue(Outcome.DONE);
+    assertThat(serverReads).hasValueGreaterThan(before);
+  }
+
+  @Test
+  void aFencedNodeCannotCompleteAStartedRead() throws Exception {
+    var outcome = new CompletableFuture<Outcome>();
+    assertThat(device.start(batch, 0, data, Transfer.read(outcome::complete))).isTrue();
     try (NbdDevice survivor = connect(1, env)) {
       var _ = survivor.fence(Map.of(2, 7L));
     }
     eventually(() -> !device.isConnected());
 
-    assertThat(read(0)).isEmpty();
+    batch.submit();
+    device.close();
+
+    assertThat(outcome.join()).isInstanceOf(Transfer.Failed.class);
   }
 
   @Test
-  void theServerReportsTheErrorOfADirectRead() throws Exception {
+  void theServerReportsWhyADirectReadHasFailed() throws Exception {
     try (var truncated = new RandomAccessFile(file.toFile(), "rw")) {
-      truncated.setLength(BLOCK);
+      truncated.setLength(BLOCK + 512);
     }
 
-    assertThat(read(0).orElseThrow()).isNotEqualTo(Outcome.DONE);
-    assertThatExceptionOfType(DeviceException.class).isThrownBy(() -> device.read(0, data.clear()));
+    assertThat(read(BLOCK).orElseThrow()).isInstanceOf(Transfer.Failed.class);
   }
 
   @Test
@@ -286,11 +323,11 @@ class DirectReaderTest {
   @Test
   void anotherFileAtThePathIsNotOpened() throws Exception {
     LocalFile identity = exported.localFile().orElseThrow();
-    identity.openForReading().close();
+    TimedFileReader.open(identity).close();
     Files.move(Files.copy(file, file.resolveSibling("copy")), file, StandardCopyOption.ATOMIC_MOVE);
 
     assertThatExceptionOfType(DeviceException.class)
-        .isThrownBy(identity::openForReading)
+        .isThrownBy(() -> TimedFileReader.open(identity))
         .withMessageEndingWith("leads to another file");
   }
 }
