@@ -246,7 +246,7 @@ remove_hosts() {
   done
   for host in "${!supervisors[@]}"; do cut_power "$host"; done
   ((${#disk_loops[@]} == 0)) || losetup -d "${disk_loops[@]}"
-  for host in "" -h{1..4}; do ip netns delete "$prefix$host" 2>/dev/null; done
+  for host in "" -h{1..5}; do ip netns delete "$prefix$host" 2>/dev/null; done
   remove_cgroups "${cgroups[@]}"
   chattr -f -i "$work"/h?{/data,/srv/*,.sd?}
   rm -rf --one-file-system "$work"
