@@ -40,6 +40,16 @@ check_on_dr() {
   on h5 "cd /; runuser -u postgres -- /usr/lib/postgresql/$postgresql/bin/pg_amcheck --install-missing --heapallindexed app"
 }
 
+# check_replica STATE: a clone of the replica's newest snapshot has the commits of that state.
+check_replica() {
+  local snapshot
+  snapshot=$(replica_has h5 .snapshot | grep -o 'replica-[0-9]*')
+  type_console replicas.md 'create test' "$on_dr; s/replica-1/$snapshot/; s/create test.*/& --members 1/"
+  on h5 'mirrorctl attach test --at /mnt/clone'
+  check_on_dr /mnt/clone "$1"
+  on h5 "systemctl stop postgresql@$postgresql-main; mirrorctl detach test; mirrorctl delete test --force"
+}
+
 start_replica() {
   step "the first transfer survives a cut of its slow link"
   create_host h5
@@ -53,10 +63,7 @@ start_replica() {
   await "the first snapshot" replica_has h5 .snapshot
 
   step "a snapshot is mounted and cloned"
-  type_console replicas.md 'create test' "$on_dr; s/create test.*/& --members 1/"
-  on h5 'mirrorctl attach test --at /mnt/clone'
-  check_on_dr /mnt/clone first
-  on h5 "systemctl stop postgresql@$postgresql-main; mirrorctl detach test; mirrorctl delete test --force"
+  check_replica first
 }
 
 survive_faults() {

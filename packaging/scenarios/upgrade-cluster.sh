@@ -50,13 +50,15 @@ old_version() {
   dpkg-deb --field "$installed" Version
 }
 
+install_on() {
+  cp "$package" "$work/$1/root/mirrorctl_new.deb"
+  type_manual "$1" upgrading.md 'apt install' '/ upgrade/d'
+}
+
 install_package() {
   local host
   step "installing the package"
-  for host in h1 h2 h3; do
-    cp "$package" "$work/$host/root/mirrorctl_new.deb"
-    type_manual $host upgrading.md 'apt install' '/ upgrade/d' | grep 'run: mirrorctl upgrade'
-  done
+  for host in h1 h2 h3; do install_on $host | grep 'run: mirrorctl upgrade'; done
   on h3 "mirrorctl status | grep -F '$(old_version)'"
   on h1 'mirrorctl upgrade --dry-run | grep "restart mirrorctl-disk@sdb"'
   await_writes
