@@ -1,3 +1,5 @@
+import ch.qos.logback.classic.Level;
+import ch.qos.logback.classic.Logger;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
@@ -8,6 +10,7 @@ import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.VolumeChange;
 import io.mirrorctl.node.daemon.VolumeConfig;
 import io.mirrorctl.node.daemon.VolumeReplication;
+import org.slf4j.LoggerFactory;
 
 // The script "features" runs this program in its directory, with the launcher and a size in MiB.
 
@@ -25,6 +28,7 @@ interface Call {
 }
 
 void main(String[] arguments) throws Exception {
+  ((Logger) LoggerFactory.getLogger(Logger.ROOT_LOGGER_NAME)).setLevel(Level.WARN);
   launcher = arguments[0];
   int small = Integer.parseInt(arguments[1]);
   try (MirrorNode source = start("1");
@@ -72,7 +76,8 @@ void measure(MirrorNode source, MirrorNode replica, String name, int mib) throws
       source,
       "delete " + name + "@s --force");
 
-  String grant = source.grantReplica(name, Optional.of("127.0.0.1:10809"), List.of());
+  Optional<String> listen = Optional.of("127.0.0.1:10809").filter(_ -> name.equals("warm"));
+  String grant = source.grantReplica(name, listen, List.of());
   Files.writeString(Path.of("grant"), grant);
   time(
       "first transfer",

@@ -10,6 +10,7 @@ import io.mirrorctl.core.block.HostPrerequisites;
 import io.mirrorctl.core.block.LocalFile;
 import io.mirrorctl.core.block.LoopDevice;
 import io.mirrorctl.core.block.TimedFileReader;
+import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.pool.MountedImage;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -18,6 +19,8 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.List;
+import java.util.concurrent.Future;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
@@ -63,6 +66,10 @@ class TimedFileReaderIT {
     assertThat(data.array()).containsOnly(expected);
   }
 
+  private static boolean readInProcess(List<?> command) {
+    return Boolean.parseBoolean(Tool.of(command).run().out().strip());
+  }
+
   @Test
   void aHungReadIsGivenUp() throws IOException {
     HostPrerequisites.require(TimedFileReader.isSupported(), "io_uring");
@@ -79,12 +86,17 @@ class TimedFileReaderIT {
         server.read(0, ByteBuffer.allocate(BLOCK));
         awaitRead(reader, 0, 1);
         ByteBuffer abandoned = ByteBuffer.allocate(BLOCK);
+        await().atMost(TestTimeout.AFTER).until(() -> readInProcess(command));
 
         disk.hang();
+        // Nothing else could end a process that waits for the disk.
+        Future<?> rescue = Env.system().after(TestTimeout.AFTER.dividedBy(2), disk::resume);
         try {
           assertThat(reader.tryRead(0, abandoned, TIMEOUT)).isFalse();
-          assertThat(Tool.of(command).run().out().strip()).isEqualTo("false");
+          assertThat(readInProcess(command)).isFalse();
+          assertThat(rescue).isNotDone();
         } finally {
+          rescue.cancel(false);
           disk.resume();
         }
 

@@ -94,6 +94,8 @@ public final class TimedFileReader implements Closeable {
     try {
       ring = takeFreeRing();
       return ring != null && ring.read(fd, offset, into, timeout.toNanos());
+    } catch (OutOfMemoryError noNewRing) {
+      return false;
     } finally {
       if (ring != null) {
         RINGS.add(ring);

@@ -385,7 +385,7 @@ public final class NbdDevice
 
   private void readAwaited(DirectReader direct, long offset, ByteBuffer into, Transfer read) {
     if (read.mayBegin() && direct.tryRead(offset, into)) {
-      read.ended(Transfer.Outcome.DONE);
+      NbdRequest.of(read, offset, into, export, name).complete();
     } else {
       link.submit(NbdRequest.of(direct.timed(read), offset, into, export, name));
     }

@@ -88,6 +88,7 @@ class DirectReaderTest {
   private long serverDescriptors;
   private Batch batch;
   private boolean awaited = true;
+  private volatile boolean serverAwaits;
 
   private final class CountedFile extends ForwardingDevice implements LocalFile.Source {
     private final BlockDevice member;
@@ -102,6 +103,12 @@ class DirectReaderTest {
       serverReads.incrementAndGet();
       nodeNanos.addAndGet(serverLatency.toNanos());
       super.read(offset, into);
+    }
+
+    @Override
+    public boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
+      serverAwaits = batch.isAwaited();
+      return false;
     }
 
     @Override
@@ -253,6 +260,16 @@ class DirectReaderTest {
     for (int i = 0; i < 20; i++) {
       assertThat(isReadDirectly(0)).isFalse();
     }
+  }
+
+  @Test
+  void aServerAwaitsTheRequestsOfAClientThatSendsOneAtATime() {
+    eventually(() -> {
+      device.read(0, data.clear());
+      return serverAwaits;
+    });
+
+    assertThat(serverAwaits).isTrue();
   }
 
   @Test
