@@ -329,8 +329,9 @@ final class AttachWorkerSupervisor implements Closeable {
   }
 
   /**
-   * Waits until the worker has stopped serving the device, and closes the descriptors. All
-   * remaining requests then fail, unless another process has the descriptors open.
+   * Waits until the worker has stopped serving the device, and closes the descriptors. The
+   * remaining requests of an NBD device fail immediately. Those of a FUSE device fail afterwards,
+   * unless another process has the descriptors open.
    */
   @Override
   public void close() {
@@ -346,6 +347,7 @@ final class AttachWorkerSupervisor implements Closeable {
       descriptors = null;
     }
     if (owned != null) {
+      owned.shutDownSocket();
       shared.remove(this);
       var _ = ended.join();
       owned.close();

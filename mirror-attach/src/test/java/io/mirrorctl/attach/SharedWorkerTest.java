@@ -139,6 +139,29 @@ class SharedWorkerTest {
   }
 
   @Test
+  void anAbortedDeviceFailsWithoutWaitingForAHungWorker() throws Exception {
+    SocketDevice aborted = attach("aborted");
+    SocketDevice healthy = attach("healthy");
+    ProcessHandle worker = worker();
+    signal("STOP", worker);
+    CompletableFuture<Void> closed;
+    try {
+      closed = CompletableFuture.runAsync(aborted.supervisor::close, Env.system().io());
+      aborted.awaitEnd();
+    } finally {
+      signal("CONT", worker);
+    }
+    closed.join();
+
+    healthy.write(1);
+    assertThat(worker()).as("the worker that the watchdog would have killed").isEqualTo(worker);
+  }
+
+  private static void signal(String name, ProcessHandle process) throws Exception {
+    int _ = new ProcessBuilder("sh", "-c", "kill -" + name + " " + process.pid()).start().waitFor();
+  }
+
+  @Test
   void anExceptionRestartsOnlyItsOwnDeviceFromTheLog() throws IOException {
     SocketDevice failing = attach("failing");
     SocketDevice healthy = attach("healthy");

@@ -110,7 +110,7 @@ final class SocketDevice implements AttachWorkerSupervisor.Device, AutoCloseable
     assertThat(disk.peek((long) value * SECTOR, SECTOR)).containsOnly(value);
   }
 
-  /** Waits until no process has the other end of the kernel's socket open. */
+  /** Waits until the other end of the kernel's socket has been closed or shut down. */
   void awaitEnd() throws IOException {
     try (Arena arena = Arena.ofConfined()) {
       assertThat(kernel.receive(arena.allocate(1))).isZero();

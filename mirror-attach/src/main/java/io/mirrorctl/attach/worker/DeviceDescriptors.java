@@ -90,6 +90,16 @@ public final class DeviceDescriptors implements Closeable {
     return requests == null ? null : new FusePipes(kernel(), requests);
   }
 
+  /**
+   * Ends the connection of an NBD device for all processes that have its socket open, which fails
+   * its requests. Nothing else interrupts the kernel while it sends a request that no worker reads;
+   * even a disconnect waits for that. The descriptor of a FUSE device is no socket, and is not
+   * affected.
+   */
+  public void shutDownSocket() {
+    int _ = LibcFunction.SHUTDOWN.call(kernel().descriptor(), UnixSocket.SHUT_RDWR, 0);
+  }
+
   /** Closes the descriptors. This method must be called only once. */
   @Override
   public void close() {

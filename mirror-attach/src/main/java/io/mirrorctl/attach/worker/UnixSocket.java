@@ -29,7 +29,7 @@ public final class UnixSocket implements Closeable {
   private static final int SOCK_DGRAM = 2;
   private static final int SCM_RIGHTS = 1;
   private static final int SHUT_WR = 1;
-  private static final int SHUT_RDWR = 2;
+  static final int SHUT_RDWR = 2;
   private static final int MSG_NOSIGNAL = 0x4000;
   private static final int MSG_CMSG_CLOEXEC = 0x40000000;
   private static final int MAX_PATH_BYTES = 107;
