@@ -23,9 +23,10 @@ class CiScriptIT {
           ".ci/tiers",
           "packaging/prometheus/check",
           "mirror-cli/bin/mirrorctl",
-          ".ci/planted");
+          ".ci/planted",
+          "packaging/build");
   private static final List<String> OTHER_CHECKS =
-      List.of(".ci/lint", "programs/mvn", "packaging/build", "packaging/try-cluster");
+      List.of(".ci/lint", "programs/mvn", "packaging/try-cluster");
 
   private ScriptCheckout checkout;
 
@@ -51,9 +52,9 @@ class CiScriptIT {
 
     assertThat(calls()).startsWith(".ci/setup");
     // Lint runs in the background, so it may start at any time.
-    assertThat(calls().stream().filter(call -> !call.equals(".ci/lint")).skip(1).limit(5))
+    assertThat(calls().stream().filter(call -> !call.equals(".ci/lint")).skip(1).limit(6))
         .isEqualTo(QUICK_CHECKS);
-    assertThat(calls()).containsAll(OTHER_CHECKS);
+    assertThat(calls()).containsAll(OTHER_CHECKS).containsOnlyOnce("packaging/build");
     assertThat(summary(run)).containsSubsequence("120.0 s", "SlowTest", "9.0 s", "QuickTest");
   }
 
@@ -74,13 +75,14 @@ class CiScriptIT {
     ".ci/tiers, tiers",
     "packaging/prometheus/check, alerts",
     "mirror-cli/bin/mirrorctl, demo",
-    ".ci/planted, planted"
+    ".ci/planted, planted",
+    "packaging/build, build"
   })
   void aFailedQuickStageEndsTheRunBeforeTheTests(String check, String stage) throws IOException {
     checkout.stub(check, "exit 3");
 
     assertThat(failedStages(ci())).containsExactly(stage);
-    assertThat(calls()).containsAll(QUICK_CHECKS).doesNotContain("programs/mvn", "packaging/build");
+    assertThat(calls()).containsAll(QUICK_CHECKS).doesNotContain("programs/mvn", "packaging/try-cluster");
   }
 
   @ParameterizedTest
@@ -154,6 +156,13 @@ class CiScriptIT {
     appendToMaven("exit 37");
 
     assertThat(summary(ci("slow").runUnchecked())).contains("unrecorded-bug", "37");
+  }
+
+  @Test
+  void theSummaryShowsWhyAStageHasFailedInTheBackground() throws IOException {
+    checkout.stub("packaging/try-cluster", "echo no-host-has-booted; exit 1");
+
+    assertThat(summary(ci().runUnchecked())).contains("no-host-has-booted");
   }
 
   @Test
