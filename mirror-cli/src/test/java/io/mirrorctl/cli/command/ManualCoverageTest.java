@@ -44,6 +44,8 @@ class ManualCoverageTest {
       README.md       | mvn verify           | it runs these tests; .ci/run types both commands
       README.md       | packaging/build      | a bare Debian: packaging/try does the same there
       README.md       | --failover           | three hosts: the scenario failover does the same
+      README.md       | --grant              | two sites: the scenario replicas does the same
+      README.md       | kubectl apply        | three kubelets: packaging/try-kubernetes does the same
       sharing.md      | o2cb add-cluster     | two kernels with OCFS2: packaging/try-sharing types it
       sharing.md      | mkfs.ocfs2           | two kernels with OCFS2: packaging/try-sharing types it
       sharing.md      | h1# qemu-system      | a guest: packaging/try-sharing types it
