@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2016,SC2154  # The guest expands the commands, and try-guest defines the variables.
-# The scenario "nbd" of try-guest. No command has --via, so it tests the backend that a current kernel gets by default.
+# The scenario "nbd" of try-guest. It tests the backend that a current kernel gets with --via nbd, or without FUSE.
 # It kills each process, reloads and upgrades the attach service, and fails a file system and a raw device over.
 #
 # The node runs outside the guest, because an emulated one would occupy a processor and miss its timeouts.
@@ -119,14 +119,14 @@ check_undisturbed() {
 
 check_nbd_attach() {
   local array
-  step "the default backend is the kernel's NBD client"
+  step "attaching with the kernel's NBD client"
   dpkg-deb --extract "$package" "$work/package"
   start_node 0
   for array in vol raw; do
     truncate -s 64M "$work/$array".{1,2}
     outside create $array "$work/$array".{1,2} --bitmap clustered --assume-clean --start >/dev/null
   done
-  try 'mirrorctl attach vol --nbd $node --at /data --mkfs ext4 --wait
+  try 'mirrorctl attach vol --nbd $node --via nbd --at /data --mkfs ext4 --wait
     is_nbd vol
     # Otherwise, the kernel would drop flushes.
     grep -x "write back" /sys/block/$(basename $(readlink $attached/vol/device))/queue/write_cache
@@ -203,7 +203,7 @@ check_nbd_reload() {
 
 check_nbd_forced_detach() {
   step "a forced detach fails a write that is being sent, and does not wait for a worker that hangs"
-  try 'mirrorctl attach raw --nbd $node; is_nbd raw
+  try 'mirrorctl attach raw --nbd $node --via nbd; is_nbd raw
     pid=$(worker)
     # The command starts so slowly that a running supervisor would kill the worker first.
     kill -STOP $pid $(supervisor)
@@ -238,10 +238,10 @@ check_nbd_failover() {
   step "failover of a file system and of a raw device"
   try 'systemctl stop verifier writer'
   start_second_host
-  try 'mirrorctl attach vol --nbd $node --at /data --failover --start writer
-    mirrorctl attach raw --nbd $node --failover --start raw-writer
+  try 'mirrorctl attach vol --nbd $node --via nbd --at /data --failover --start writer
+    mirrorctl attach raw --nbd $node --via nbd --failover --start raw-writer
     is_nbd vol; is_nbd raw
-    for array in vol raw; do on_h2 mirrorctl attach $array --failover --nbd $node; done'
+    for array in vol raw; do on_h2 mirrorctl attach $array --failover --nbd $node --via nbd; done'
 
   step "the holder freezes, and h2 takes over"
   # These programs are outside the units, so the end of the lease does not kill them.

@@ -9,7 +9,8 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /**
- * Chooses the backend of a new attachment. A running attachment keeps its backend.
+ * Chooses the backend of a new attachment. A running attachment keeps its backend. FUSE is
+ * preferred, because only a FUSE device can be failed while its supervisor and worker hang.
  *
  * <p>If a signal interrupts a program while the kernel's NBD client is sending that program's
  * write, the client can resume the request under another tag and then drop the device. Linux 6.14
@@ -47,7 +48,7 @@ public final class BlockDeviceBackendSelector {
       Consumer<String> warnings)
       throws CommandException {
     boolean safe = isNbdSafe(kernel);
-    BlockDeviceBackend backend = requested.isPresent() ? requested.get() : byDefault(safe, works);
+    BlockDeviceBackend backend = requested.isPresent() ? requested.get() : byDefault(works);
     if (backend == BlockDeviceBackend.NBD && !safe && requested.isEmpty()) {
       throw new CommandException(
           ExitCode.FAILED,
@@ -87,15 +88,13 @@ public final class BlockDeviceBackendSelector {
     return BlockDeviceBackend.FUSE;
   }
 
-  private static BlockDeviceBackend byDefault(
-      boolean nbdIsSafe, Predicate<BlockDeviceBackend> works) throws CommandException {
-    BlockDeviceBackend first = nbdIsSafe ? BlockDeviceBackend.NBD : BlockDeviceBackend.FUSE;
-    BlockDeviceBackend second = nbdIsSafe ? BlockDeviceBackend.FUSE : BlockDeviceBackend.NBD;
-    if (works.test(first)) {
-      return first;
+  private static BlockDeviceBackend byDefault(Predicate<BlockDeviceBackend> works)
+      throws CommandException {
+    if (works.test(BlockDeviceBackend.FUSE)) {
+      return BlockDeviceBackend.FUSE;
     }
-    if (works.test(second)) {
-      return second;
+    if (works.test(BlockDeviceBackend.NBD)) {
+      return BlockDeviceBackend.NBD;
     }
     throw new CommandException(
         ExitCode.FAILED,

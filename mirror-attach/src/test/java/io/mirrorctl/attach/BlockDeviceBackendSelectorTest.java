@@ -19,21 +19,23 @@ class BlockDeviceBackendSelectorTest {
   @CsvSource({
     // kernel, working backends, --via, result, warnings
     "6.1.0-59-amd64,         NBD FUSE,     , FUSE, 0",
-    "6.12.122+deb12-amd64,   NBD FUSE,     , FUSE, 0",
-    "6.13.12,                NBD FUSE,     , FUSE, 0",
-    "5.14.0-570.el9.x86_64,  NBD FUSE,     , FUSE, 0",
-    "6.14.0-rc1,             NBD FUSE,     , FUSE, 0",
-    "6.14.0-0.rc0.fc42,      NBD FUSE,     , FUSE, 0",
-    "unknown,                NBD FUSE,     , FUSE, 0",
-    "6.14.0-15-generic,      NBD FUSE,     , NBD,  0",
-    "6.15.0-rc1,             NBD FUSE,     , NBD,  0",
-    "7.0,                    NBD FUSE,     , NBD,  0",
+    "6.12.122+deb12-amd64,   NBD FUSE, NBD , NBD,  1",
+    "6.13.12,                NBD FUSE, NBD , NBD,  1",
+    "5.14.0-570.el9.x86_64,  NBD FUSE, NBD , NBD,  1",
+    "6.14.0-rc1,             NBD FUSE, NBD , NBD,  1",
+    "6.14.0-0.rc0.fc42,      NBD FUSE, NBD , NBD,  1",
+    "unknown,                NBD FUSE, NBD , NBD,  1",
+    "6.14.0-15-generic,      NBD,          , NBD,  0",
+    "6.15.0-rc1,             NBD,          , NBD,  0",
+    "7.0,                    NBD,          , NBD,  0",
+    "7.0,                    NBD FUSE,     , FUSE, 0",
+    "7.0,                    NBD FUSE, NBD , NBD,  0",
     "7.0,                    FUSE,         , FUSE, 0",
     "6.12.1,                 NBD,      NBD , NBD,  1",
     "6.12.1,                 NBD FUSE, NBD , NBD,  1",
     "7.0,                    NBD FUSE, FUSE, FUSE, 0"
   })
-  void nbdIsTheDefaultOnlyWhereItIsSafe(
+  void nbdIsTheDefaultOnlyWithoutFuseAndWhereItIsSafe(
       String kernel,
       String working,
       BlockDeviceBackend requested,

@@ -110,8 +110,8 @@ public final class AttachCommand extends DiskSubcommand {
       paramLabel = "nbd|fuse",
       description =
           "How to create the device: nbd uses the nbd kernel module and nbd-client; fuse uses"
-              + " FUSE and a loop device. Default: nbd on Linux 6.14 or later if it is available, and"
-              + " otherwise fuse. Snapshots always use fuse.")
+              + " FUSE and a loop device. Default: fuse if it is available, and otherwise nbd on"
+              + " Linux 6.14 or later. Snapshots always use fuse.")
   private Optional<BlockDeviceBackend> via;
 
   @Option(
