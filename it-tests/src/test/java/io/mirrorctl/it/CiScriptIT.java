@@ -82,7 +82,9 @@ class CiScriptIT {
     checkout.stub(check, "exit 3");
 
     assertThat(failedStages(ci())).containsExactly(stage);
-    assertThat(calls()).containsAll(QUICK_CHECKS).doesNotContain("programs/mvn", "packaging/try-cluster");
+    assertThat(calls())
+        .containsAll(QUICK_CHECKS)
+        .doesNotContain("programs/mvn", "packaging/try-cluster");
   }
 
   @ParameterizedTest
