@@ -17,6 +17,8 @@ import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 
 /**
  * Tests the script {@code mirror-cli/bin/mirrorctl} in an otherwise empty checkout, with stubs for
@@ -64,6 +66,7 @@ class LauncherIT {
             "mkdir",
             "mktemp",
             "mv",
+            "nproc",
             "readlink",
             "rm",
             "sed",
@@ -338,6 +341,47 @@ class LauncherIT {
           .doesNotContain("SerialGC", "InitialHeapSize");
     }
     assertThat(mirrorctl("simulate").run().out()).doesNotContain("MaxNewSize");
+  }
+
+  @ParameterizedTest
+  @CsvSource({
+    "2,   512, max,        '',       16,  6,  64",
+    "64,  3,   max,        '',       16,  6,  64",
+    "8,   32,  max,        '',       64,  24, 112",
+    "64,  9,   max,        '',       64,  24, 112",
+    "128, 512, max,        '',       128, 48, 176",
+    "128, 512, 268435456,  '',       16,  6,  64",
+    "128, 512, 4294967296, '',       32,  12, 80",
+    "128, 512, max,        -Xmn100m, 16,  6,  64",
+    "128, 512, max,        @options, 16,  6,  64",
+  })
+  void theYoungGenerationsGrowWithTheHost(
+      int processors, long gib, String limit, String options, int node, int pool, int heap)
+      throws IOException {
+    jdk(jvms.resolve("jdk-25"), "25.0.3");
+    maven();
+    Files.delete(programs.resolve("nproc"));
+    program(programs.resolve("nproc"), "echo " + processors);
+    Path cgroups = Files.createDirectories(directory.resolve("cgroups/memory")).getParent();
+    Files.writeString(cgroups.resolve("memory.max"), limit + "\n");
+    Files.writeString(cgroups.resolve("memory/memory.limit_in_bytes"), limit + "\n");
+    Path memory =
+        Files.writeString(directory.resolve("meminfo"), "MemTotal: %d kB\n".formatted(gib << 20));
+    Path onHost = directory.resolve("on-host");
+    program(
+        onHost,
+        "/bin/mount --bind '%s' /proc/meminfo && /bin/mount --bind '%s' /sys/fs/cgroup && exec \"$@\""
+            .formatted(memory, cgroups));
+
+    assertThat(
+            start(onHost, script, "node").environment("MIRRORCTL_JAVA_OPTS", options).run().out())
+        .contains("-XX:MaxNewSize=%dm".formatted(node), "-XX:InitialHeapSize=%dm".formatted(heap));
+    assertThat(
+            start(onHost, script, "serve-disk")
+                .environment("MIRRORCTL_JAVA_OPTS", options)
+                .run()
+                .out())
+        .contains("-XX:MaxNewSize=%dm".formatted(pool));
   }
 
   /** The service's process has the same limits as the one that attach starts in the background. */
