@@ -22,6 +22,8 @@
  *       DevicePathVerifier} checks that the path still leads to the file, and {@code
  *       DiskPathCheckCache} holds the result. {@code PartialWriteLock} and {@code
  *       FlushFailureTracker} handle writes that pass through the page cache.
+ *   <li><b>Files of other processes.</b> A {@code TimedFileReader} reads a {@code LocalFile} with a
+ *       {@code ReadRing}.
  *   <li><b>Directories of files.</b> An {@code OpenDirectory} changes its files through {@code
  *       DirectoryFile}, and {@code BackingDisks} describes the disks that store it. A {@code
  *       MappedExtent} locates the storage of a file. A {@code RangeRewrite} moves a part of a file
