@@ -91,7 +91,15 @@ public final class Volumes implements AutoCloseable {
     rollbacks = new Rollbacks(context, snapshots, copies);
     grower = new VolumeGrower(context, snapshots);
     replicas =
-        new Replicas(context, snapshots, snapshotRecords, scheduler, copies, rollbacks, grower);
+        new Replicas(
+            context,
+            snapshots,
+            snapshotRecords,
+            scheduler,
+            copies,
+            rollbacks,
+            grower,
+            this::onRecordsChanged);
     adopter = new FileAdopter(context);
     replacer = new MemberReplacer(context, collector, admission, replaceAfter);
     reconciler =

@@ -274,6 +274,7 @@ record Promotions(
             .orElseThrow(() -> ended(name))
             .handover()
             .wantedNumber();
+    context.wake().run();
     Env env = context.volumes().env();
     for (long workingMillis = env.millis(); ; Waits.sleep(POLL_INTERVAL, env)) {
       var _ = context.records().current();

@@ -26,12 +26,17 @@ import java.util.Optional;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.UnaryOperator;
 
-/** The components that both sides of a replication use. */
+/**
+ * The components that both sides of a replication use.
+ *
+ * @param wake starts a reconciliation pass, which an idle single host would run only a second later
+ */
 record ReplicaContext(
     VolumeContext volumes,
     Snapshots snapshots,
     SnapshotRecords snapshotRecords,
-    VolumeCopies copies) {
+    VolumeCopies copies,
+    Runnable wake) {
 
   private static final System.Logger LOG = System.getLogger(ReplicaContext.class.getName());
 

@@ -70,6 +70,11 @@ public final class Replicas {
   private final ReplicaSetup setup;
   private final Promotions promotions;
 
+  /**
+   * Creates the replication of one node.
+   *
+   * @param wake starts a reconciliation pass with the current records, without waiting for it
+   */
   public Replicas(
       VolumeContext volumes,
       Snapshots snapshots,
@@ -77,8 +82,9 @@ public final class Replicas {
       SnapshotScheduler scheduler,
       VolumeCopies copies,
       Rollbacks rollbacks,
-      VolumeGrower grower) {
-    context = new ReplicaContext(volumes, snapshots, snapshotRecords, copies);
+      VolumeGrower grower,
+      Runnable wake) {
+    context = new ReplicaContext(volumes, snapshots, snapshotRecords, copies, wake);
     source = new ReplicaSource(context);
     reconciler = new ReplicaReconciler(context, source, scheduler);
     setup = new ReplicaSetup(context, source, reconciler);
@@ -132,7 +138,9 @@ public final class Replicas {
    * @return about how much data the first transfer has, if this site has none of it
    */
   public OptionalLong follow(String name, Options options) throws IOException {
-    return setup.follow(name, options);
+    OptionalLong firstBytes = setup.follow(name, options);
+    context.wake().run();
+    return firstBytes;
   }
 
   /**
