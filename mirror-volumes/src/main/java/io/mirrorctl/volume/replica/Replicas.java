@@ -138,9 +138,7 @@ public final class Replicas {
    * @return about how much data the first transfer has, if this site has none of it
    */
   public OptionalLong follow(String name, Options options) throws IOException {
-    OptionalLong firstBytes = setup.follow(name, options);
-    context.wake().run();
-    return firstBytes;
+    return setup.follow(name, options);
   }
 
   /**
