@@ -189,6 +189,7 @@ check_reset() {
   for host in h1 h2 h3; do type_inline $host iscsi.md 'mirrorctl stop vol' "$as_lun"; done
   for host in h1 h2 h3; do type_inline $host iscsi.md 'mirrorctl assemble vol --coherent --remember' "$as_lun"; done
   type_manual h1 iscsi.md 'shared vol' "$as_lun; /target map/s/\$/ --moved/"
+  save_secret
   await "the LUN" guest_io read 2 "$(through 10.0.0.8)"
   on h3 'mirrorctl attach vol --at /data --at-boot; systemctl start writer'
   await_writes
