@@ -65,18 +65,26 @@ final class SimulatedRequestBatcher {
       boolean write,
       boolean durable,
       CompletableFuture<Void> response) {
+    Runnable runBlocking =
+        () ->
+            env.io()
+                .execute(() ->
+                    complete(response, run(device, offset, buffer.duplicate(), write, durable)));
     Consumer<Transfer.Outcome> completion =
         outcome -> {
           checkLeaseHeld(outcome);
-          complete(response, outcome);
+          if (!write && outcome.equals(Transfer.Outcome.UNFINISHED)) {
+            runBlocking.run(); // The array has read more than the request, and has met an error.
+          } else {
+            complete(response, outcome);
+          }
         };
     Transfer transfer = write ? Transfer.write(durable, completion) : Transfer.read(completion);
     reader.execute(() -> {
       if (device.start(batch, offset, buffer, transfer)) {
         submitSoon();
       } else {
-        env.io()
-            .execute(() -> complete(response, run(device, offset, buffer.duplicate(), transfer)));
+        runBlocking.run();
       }
     });
   }
@@ -95,11 +103,10 @@ final class SimulatedRequestBatcher {
   }
 
   private static Transfer.Outcome run(
-      BlockDevice device, long offset, ByteBuffer buffer, Transfer transfer) {
+      BlockDevice device, long offset, ByteBuffer buffer, boolean write, boolean durable) {
     try {
-      if (transfer.isWrite()) {
-        device.write(
-            offset, buffer, transfer.isDurable() ? WriteOption.ONLY_DURABLE : WriteOption.NONE);
+      if (write) {
+        device.write(offset, buffer, durable ? WriteOption.ONLY_DURABLE : WriteOption.NONE);
       } else {
         device.read(offset, buffer);
       }

@@ -47,6 +47,12 @@ class WholeClusterSimulationTest {
     nothingIsLost(LongStream.of(5_916));
   }
 
+  @Tag("slow")
+  @Test
+  void aReadOfPartOfABlockIsRepeatedAfterAnErrorInThatBlock() {
+    nothingIsLost(LongStream.of(8_204_371));
+  }
+
   /** Consecutive seeds select consecutive profiles, so each profile runs at least once. */
   private static LongStream laterSeeds() {
     int runs = Math.max(SimulationProfile.ALL.size(), Seeds.count(SEEDS));
