@@ -68,7 +68,7 @@ public record PlantedBug(String name, List<Patch> patches) {
       checkPatches();
       var _ = PlantedClasses.select(PlantedBug.class.getClassLoader(), test);
     } else {
-      assertThat(PlantedClasses.failuresOf(this, test))
+      assertThat(PlantedClasses.failuresOf(this, test, symptom))
           .as("failures of %s with the planted bug \"%s\"", test, name)
           .anyMatch(failure -> failure.contains(symptom), "contains " + symptom);
     }

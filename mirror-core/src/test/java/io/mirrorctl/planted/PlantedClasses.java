@@ -151,13 +151,17 @@ public final class PlantedClasses extends ClassLoader {
     return DiscoverySelectors.selectMethod(type, methods.getFirst());
   }
 
-  /** Runs {@code package.Class#method} with the bug, and returns what it throws. */
-  static List<String> failuresOf(PlantedBug bug, String test)
+  /**
+   * Runs {@code package.Class#method} with the bug until an invocation fails with the symptom, and
+   * returns what the invocations have thrown.
+   */
+  static List<String> failuresOf(PlantedBug bug, String test, String symptom)
       throws IOException, ClassNotFoundException {
     var request =
         LauncherDiscoveryRequestBuilder.request()
             .selectors(select(plant(bug, classOf(test)), test))
             .configurationParameter(Shard.REPETITIONS, Shard.EVERYTHING) // It may be a repetition.
+            .configurationParameter(UntilDetected.SYMPTOM, symptom)
             .build();
     var results = new SummaryGeneratingListener();
     // The CPU time belongs to the test that plants the bug, so no listener may record it again.
