@@ -191,6 +191,10 @@ public record CertificateAuthority(String keyStore) {
           command,
           Path.of(System.getProperty("java.home"), "bin", "keytool").toString(),
           "-J-XX:TieredStopAtLevel=1");
+      // The password is public, so stretching it would only slow down every use of the store.
+      for (String purpose : List.of("keyPbe", "certPbe", "mac")) {
+        command.add("-J-Dkeystore.pkcs12.%sIterationCount=1".formatted(purpose));
+      }
       Collections.addAll(command, "-genkeypair", "-keyalg", "EC", "-groupname", "secp256r1");
       Collections.addAll(command, "-startdate", "1970/01/02", "-validity", "73000");
       Collections.addAll(command, "-keystore", file.toString(), "-storepass", PASSWORD);
