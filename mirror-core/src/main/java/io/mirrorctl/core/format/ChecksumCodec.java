@@ -203,7 +203,7 @@ public final class ChecksumCodec {
   public static Optional<BitSet> decodeMarks(ByteBuffer block, UUID array, int slot, int index) {
     return validate(block, MARKS, array)
         .filter(b -> b.getLong(AT_INDEX) == index && b.getLong(AT_SLOT) == slot)
-        .map(b -> BitSet.valueOf(b.position(AT_CONTENT)));
+        .map(b -> BitSet.valueOf(b.position(AT_CONTENT).asLongBuffer()));
   }
 
   public static void encodePage(ByteBuffer into, UUID array, int index, Page page) {
