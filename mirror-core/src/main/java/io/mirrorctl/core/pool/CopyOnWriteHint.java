@@ -22,19 +22,17 @@ final class CopyOnWriteHint {
 
   private CopyOnWriteHint() {}
 
-  /**
-   * Sets the hint of a member. A refusal is ignored, because only XFS with reflinks has the hint.
-   */
-  static void apply(FileDevice member) throws IOException {
+  /** Sets the hint of a file. A refusal is ignored, because only XFS with reflinks has the hint. */
+  static void apply(FileDevice file) throws IOException {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment attributes = arena.allocate(ATTRIBUTES_BYTES, Long.BYTES);
-      if (member.ioctl(FS_IOC_FSGETXATTR, attributes) < 0
+      if (file.ioctl(FS_IOC_FSGETXATTR, attributes) < 0
           || attributes.get(JAVA_INT, ATTRIBUTES_AT_HINT) == HINT_BYTES) {
         return;
       }
       attributes.set(JAVA_INT, 0, attributes.get(JAVA_INT, 0) | FS_XFLAG_COWEXTSIZE);
       attributes.set(JAVA_INT, ATTRIBUTES_AT_HINT, HINT_BYTES);
-      int _ = member.ioctl(FS_IOC_FSSETXATTR, attributes);
+      int _ = file.ioctl(FS_IOC_FSSETXATTR, attributes);
     }
   }
 }

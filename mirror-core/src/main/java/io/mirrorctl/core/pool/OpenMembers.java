@@ -60,13 +60,19 @@ public final class OpenMembers {
   public static BlockDevice open(Path path, DeviceAccess access) throws IOException {
     FileDevice file = FileDevice.open(path, access);
     FILES.add(file);
-    Optional<MemberFileName> name = MemberFileName.tryParse(String.valueOf(path.getFileName()));
-    if (name.isEmpty() || !(access instanceof DeviceAccess.Exclusive)) {
+    if (!(access instanceof DeviceAccess.Exclusive)) {
       return file;
     }
+    String name = String.valueOf(path.getFileName());
+    Optional<MemberFileName> member = MemberFileName.tryParse(name);
     try {
-      CopyOnWriteHint.apply(file);
-      return of(path.toAbsolutePath().resolveSibling(".")).add(name.get(), file);
+      if (member.isPresent()
+          || ImageFileName.tryParse(name).filter(ImageFileName::isPartial).isPresent()) {
+        CopyOnWriteHint.apply(file);
+      }
+      return member.isPresent()
+          ? of(path.toAbsolutePath().resolveSibling(".")).add(member.get(), file)
+          : file;
     } catch (IOException e) {
       file.close();
       throw e;

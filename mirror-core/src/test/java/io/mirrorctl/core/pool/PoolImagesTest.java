@@ -29,6 +29,7 @@ import io.mirrorctl.core.block.HostCommands;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.block.OpenDirectory;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.VolumeLayout;
 import io.mirrorctl.core.pool.PoolException.Reason;
@@ -339,6 +340,27 @@ class PoolImagesTest {
     builds.finishBuild(MONDAY);
     assertThat(pool.status().image(MONDAY).orElseThrow().damaged()).isFalse();
     assertSnapshot(pool, MONDAY, OLD);
+  }
+
+  /** A surplus would stay for five minutes, and count towards the charge of the finished image. */
+  @Test
+  void aBuildAllocatesOnlyTheBlocksThatItWrites() throws Exception {
+    mount("xfs");
+    snapshot(pool, TUESDAY, SIZE);
+    ImageBuilds builds = images.builds();
+    var base = new ImageBuilds.Base.Image(TUESDAY);
+    var _ = ImageRig.await(() -> builds.prepareBuild(MONDAY, SIZE, base, MIB), done -> done);
+
+    try (BlockDevice image = builds.openPartialImage(MONDAY)) {
+      for (int offset = 0; offset < SIZE; offset += MIB / 4) {
+        write(image, offset, random(offset, 4096));
+      }
+    }
+
+    try (OpenDirectory directory = OpenDirectory.open(disk.directory())) {
+      String name = ImageFileName.partialImage(MONDAY).toString();
+      assertThat(directory.sizeOf(name).orElseThrow().allocatedBytes()).isLessThan(SIZE + MIB / 4);
+    }
   }
 
   @Test
