@@ -189,7 +189,7 @@ class CiScriptIT {
     checkout.write("new", "");
 
     assertThat(slowTestsOfANewCommit()).isNotEqualTo(first);
-    assertThat(first).contains("-Pslow", "-Dtest.repetitions=1/60").isEqualTo(sameContents);
+    assertThat(first).contains("-Pslow", "-Dtest.repetitions=1/30").isEqualTo(sameContents);
   }
 
   @Test
