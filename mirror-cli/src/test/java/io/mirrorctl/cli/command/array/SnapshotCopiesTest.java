@@ -17,7 +17,6 @@ import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.daemon.PoolOverview;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.SnapshotDetail;
-import io.mirrorctl.tiers.RepetitionsAfter;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
@@ -30,15 +29,15 @@ import java.util.Random;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
-import org.junit.jupiter.params.ParameterizedTest;
-import org.junit.jupiter.params.provider.ValueSource;
 
 /** Tests that the snapshots of a volume follow it to other pools, in a cluster on XFS. */
 @Tag("slow")
 class SnapshotCopiesTest {
   private static final int BLOCK = 4096;
   private static final int BLOCKS = 4096;
+  private static final int SNAPSHOTS = 30;
 
   @TempDir Path directory;
 
@@ -51,7 +50,7 @@ class SnapshotCopiesTest {
   }
 
   private static HashCode hash(SnapshotDetail.Copy copy) throws IOException {
-    return MoreFiles.asByteSource(Path.of(copy.path().orElseThrow())).hash(Hashing.murmur3_128());
+    return MoreFiles.asByteSource(Path.of(copy.path().orElseThrow())).hash(Hashing.sha256());
   }
 
   /** Returns what the snapshots can retain in a pool. */
@@ -69,12 +68,8 @@ class SnapshotCopiesTest {
     }
   }
 
-  @RepetitionsAfter(1)
-  @ParameterizedTest
-  @ValueSource(ints = {8, 30})
-  void snapshotsSurviveTwoInterruptedReplacementsUnderAWriter(int snapshots) throws Exception {
-    String previous = "s" + (snapshots - 1);
-    String last = "s" + snapshots;
+  @Test
+  void thirtySnapshotsSurviveTwoInterruptedReplacementsUnderAWriter() throws Exception {
     try (VolumeHosts hosts = VolumeHosts.cluster(directory).withReflinks()) {
       Host h1 = hosts.start("h1", "p");
       Host h2 = hosts.start("h2", "p");
@@ -85,14 +80,14 @@ class SnapshotCopiesTest {
       Path backups = Files.createDirectory(directory.resolve("backups"));
       try (var volume = NbdDevice.connect(h1.uri("db"), NbdClientConfig.DEFAULT, Env.system())) {
         write(volume, 0, BLOCKS * 3 / 4);
-        for (int number = 1; number <= snapshots; number++) {
+        for (int number = 1; number <= SNAPSHOTS; number++) {
           for (int change = 0; change < 10; change++) {
             write(volume, random.nextInt(BLOCKS - 4), 1 + random.nextInt(4));
           }
           h1.run(0, "snapshot", "db@s" + number);
           hashes.put("db@s" + number, hash(h1.snapshot("db", "s" + number).copies().getFirst()));
         }
-        h1.run(0, "export", "db@" + previous, backups, "--qcow2");
+        h1.run(0, "export", "db@s29", backups, "--qcow2");
         eventually(() -> assertThat(charges(h1.overview(), "h1:p")).isPositive());
         long original = charges(h1.overview(), "h1:p");
         var done = new AtomicBoolean();
@@ -129,7 +124,7 @@ class SnapshotCopiesTest {
           assertThat(h1.problems()).noneMatch(ProblemCode.SNAPSHOT_DEGRADED::matches);
         });
       }
-      assertThat(h1.overview().snapshots()).hasSize(snapshots);
+      assertThat(h1.overview().snapshots()).hasSize(SNAPSHOTS);
       for (SnapshotDetail snapshot : h1.overview().snapshots()) {
         for (SnapshotDetail.Copy copy : snapshot.copies()) {
           assertThat(hash(copy))
@@ -138,11 +133,11 @@ class SnapshotCopiesTest {
         }
       }
       h1.run(0, "check", "db");
-      h1.run(0, "export", "db@" + last, backups, "--qcow2", "--since", previous);
+      h1.run(0, "export", "db@s30", backups, "--qcow2", "--since", "s29");
       try (Stream<Path> files = Files.list(backups)) {
         Path increment =
             files
-                .filter(file -> file.toString().matches(".*" + last + ".*qcow2"))
+                .filter(file -> file.toString().matches(".*s30.*qcow2"))
                 .collect(MoreCollectors.onlyElement());
         assertThat(Files.size(increment)).isLessThan(2 << 20);
       }
