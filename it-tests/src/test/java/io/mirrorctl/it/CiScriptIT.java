@@ -51,9 +51,10 @@ class CiScriptIT {
     Tool.Output run = ci().run();
 
     assertThat(calls()).startsWith(".ci/setup");
-    // Lint runs in the background, so it may start at any time.
-    assertThat(calls().stream().filter(call -> !call.equals(".ci/lint")).skip(1).limit(6))
-        .isEqualTo(QUICK_CHECKS);
+    assertThat(calls().stream().filter(QUICK_CHECKS::contains).limit(6)).isEqualTo(QUICK_CHECKS);
+    assertThat(checkout.calls())
+        .map(call -> call.endsWith(" verify") ? "tests" : call.replaceFirst(" .*", ""))
+        .containsSubsequence("packaging/build", "tests");
     assertThat(calls()).containsAll(OTHER_CHECKS).containsOnlyOnce("packaging/build");
     assertThat(summary(run)).containsSubsequence("120.0 s", "SlowTest", "9.0 s", "QuickTest");
   }
@@ -82,9 +83,10 @@ class CiScriptIT {
     checkout.stub(check, "exit 3");
 
     assertThat(failedStages(ci())).containsExactly(stage);
-    assertThat(calls())
-        .containsAll(QUICK_CHECKS)
-        .doesNotContain("programs/mvn", "packaging/try-cluster");
+    assertThat(calls()).containsAll(QUICK_CHECKS).doesNotContain("packaging/try-cluster");
+    assertThat(checkout.calls())
+        .filteredOn(call -> call.startsWith("programs/mvn "))
+        .allMatch(call -> call.contains("-pl mirror-simulation"));
   }
 
   @ParameterizedTest
@@ -128,12 +130,38 @@ class CiScriptIT {
   }
 
   @ParameterizedTest
-  @ValueSource(strings = {"-Dtest=*IT", "!it-tests"})
-  void eitherBuildOfTheSlowTestsCanFailTheStage(String option) throws IOException {
+  @ValueSource(strings = {"-Dtest=*IT", "-pl mirror-node", "-pl mirror-new"})
+  void everyBuildOfTheSlowTestsCanFailTheStage(String option) throws IOException {
+    checkout.write("mirror-new/pom.xml", "");
     appendToMaven("case \"$*\" in *'%s'*) exit 1 ;; esac".formatted(option));
 
     assertThat(failedStages(ci("slow"))).containsExactly("slow");
-    assertThat(calls()).filteredOn("programs/mvn"::equals).hasSize(2);
+    assertThat(checkout.calls())
+        .filteredOn(call -> call.startsWith("programs/mvn ") && call.contains(option))
+        .hasSize(1);
+  }
+
+  @Test
+  void theSimulationsRunOnceBesideTheQuickTestsAndReportWithTheSlowOnes() throws IOException {
+    appendToMaven(
+        """
+        case "$*" in
+          *' verify') touch "$OUTSIDE/quick"; until test -e "$OUTSIDE/begun"; do sleep 0.1; done ;;
+          *surefire:test*'-pl mirror-simulation'*)
+            touch "$OUTSIDE/begun"
+            until test -e "$OUTSIDE/quick"; do sleep 0.1; done
+            sleep 2 # A stage that does not wait would read the reports now.
+            %s ;;
+        esac\
+        """
+            .formatted(reports("mirror-simulation", "LateTest", 1, "<failure message=\"lost\"/>")));
+
+    assertThat(summary(ci().runUnchecked()))
+        .containsSubsequence("FAILED: slow", "mirror-simulation LateTest#one: lost")
+        .doesNotContain("FAILED: tests");
+    assertThat(checkout.calls())
+        .filteredOn(call -> call.contains("surefire:test@default-test -pl mirror-simulation"))
+        .hasSize(1);
   }
 
   @Test
@@ -141,7 +169,7 @@ class CiScriptIT {
     appendToMaven(
         """
         case "$*" in
-          *'!it-tests'*) test -e built; status=$?; touch tested; exit $status ;;
+          *surefire:test*) test -e built; status=$?; touch tested; exit $status ;;
         esac
         sleep 1 # A second build that does not wait would start now.
         touch built
