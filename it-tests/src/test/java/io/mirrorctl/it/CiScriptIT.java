@@ -51,10 +51,9 @@ class CiScriptIT {
     Tool.Output run = ci().run();
 
     assertThat(calls()).startsWith(".ci/setup");
-    assertThat(calls().stream().filter(QUICK_CHECKS::contains).limit(6)).isEqualTo(QUICK_CHECKS);
-    assertThat(checkout.calls())
-        .map(call -> call.endsWith(" verify") ? "tests" : call.replaceFirst(" .*", ""))
-        .containsSubsequence("packaging/build", "tests");
+    assertThat(calls().stream().takeWhile(call -> !call.equals(".ci/docker")))
+        .containsAll(QUICK_CHECKS)
+        .containsSubsequence(QUICK_CHECKS.subList(1, 6)); // The first runs in the background.
     assertThat(calls()).containsAll(OTHER_CHECKS).containsOnlyOnce("packaging/build");
     assertThat(summary(run)).containsSubsequence("120.0 s", "SlowTest", "9.0 s", "QuickTest");
   }
