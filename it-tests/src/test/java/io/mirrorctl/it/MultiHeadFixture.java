@@ -45,6 +45,11 @@ final class MultiHeadFixture implements AutoCloseable {
   /** The address on which a node listens for the other node, which connects through a proxy. */
   private static final String BACKEND_ADDRESS = "127.0.0.2";
 
+  /** Only code of the optimizing compiler uses the AES instructions. */
+  private static final String FAST_TLS =
+      " -XX:TieredStopAtLevel=4 -XX:CompileCommand=quiet"
+          + " -XX:CompileCommand=CompileThresholdScaling,com.sun.crypto.provider.*::*,0.002";
+
   private final Path directory;
   private final List<Lun> luns = new ArrayList<>();
   private final EmbeddedZooKeeper zookeeper;
@@ -53,6 +58,9 @@ final class MultiHeadFixture implements AutoCloseable {
 
   /** The release that the second node runs, or null for the current build. */
   private final @Nullable ReleasedProgram secondRelease;
+
+  /** Whether the nodes use the processor's instructions for TLS, as installed nodes do. */
+  private boolean hasFastTls;
 
   /** LUN 0 of a target. */
   record Lun(
@@ -103,7 +111,9 @@ final class MultiHeadFixture implements AutoCloseable {
         String first = FencingDisk.uri(lun.disks().get(0).address());
         arguments.addAll(List.of("--assemble", lun.array() + "=" + first + "," + secondDisk(lun)));
       }
-      String variable = "JDK_JAVA_OPTIONS=-Djdk.net.hosts.file=" + hosts;
+      // Unlike the other variables of its kind, this one overrides the command line.
+      String variable =
+          "_JAVA_OPTIONS=-Djdk.net.hosts.file=" + hosts + (hasFastTls ? FAST_TLS : "");
       Path log = directory.resolve(name + ".log");
       if (secondRelease == null || heads.indexOf(this) == 0) {
         node = NodeProcess.startWith(variable, log, arguments.toArray());
@@ -260,6 +270,18 @@ final class MultiHeadFixture implements AutoCloseable {
       Path directory, List<IscsiTargetMultipathMode> modes, ReleasedProgram secondRelease)
       throws IOException, InterruptedException {
     return start(new MultiHeadFixture(directory, modes, DISK_BYTES, secondRelease));
+  }
+
+  /**
+   * Starts nodes that can forward many megabytes at once. Other nodes encrypt so slowly that such a
+   * write can miss its deadline on a busy machine.
+   */
+  static MultiHeadFixture startWithFastTls(
+      Path directory, List<IscsiTargetMultipathMode> modes, long diskBytes)
+      throws IOException, InterruptedException {
+    var fixture = new MultiHeadFixture(directory, modes, diskBytes, null);
+    fixture.hasFastTls = true;
+    return start(fixture);
   }
 
   private static MultiHeadFixture start(MultiHeadFixture fixture)

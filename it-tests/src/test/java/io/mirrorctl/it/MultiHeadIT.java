@@ -22,6 +22,8 @@ import org.junit.jupiter.api.io.TempDir;
 /** Initiators use LUNs that two nodes serve together. */
 @Tag("slow")
 class MultiHeadIT {
+  private static final int BUSY = 0x08;
+
   @TempDir Path directory;
 
   /**
@@ -103,7 +105,7 @@ class MultiHeadIT {
   void commandsOfAnyLengthGoThroughEachHead() throws IOException, InterruptedException {
     List<IscsiTargetMultipathMode> modes =
         List.of(IscsiTargetMultipathMode.ACTIVE_ACTIVE, IscsiTargetMultipathMode.PROXY);
-    try (MultiHeadFixture heads = MultiHeadFixture.start(directory, modes, 40 << 20)) {
+    try (MultiHeadFixture heads = MultiHeadFixture.startWithFastTls(directory, modes, 40 << 20)) {
       for (MultiHeadFixture.Lun lun : heads.luns()) {
         for (int head = 0; head < 2; head++) {
           byte[] data = new byte[20 << 20];
@@ -113,7 +115,11 @@ class MultiHeadIT {
             await().until(() -> sense(writes).isEmpty() && sense(reads).isEmpty());
             String range = "00000007 00 a000 00";
 
-            assertThat(writes.command(0, "2a 00 " + range, data, 0).status()).isZero();
+            var write = writes.command(0, "2a 00 " + range, data, 0);
+            if (write.status() == BUSY) { // The nodes were still compiling their TLS.
+              write = writes.command(0, "2a 00 " + range, data, 0);
+            }
+            assertThat(write.status()).isZero();
 
             var read = reads.command(0, "28 00 " + range, new byte[0], data.length);
             assertThat(read.status()).as("sense %s", read.sense()).isZero();
