@@ -3,7 +3,8 @@ package io.mirrorctl.cli;
 import static java.util.stream.Collectors.groupingBy;
 import static org.assertj.core.api.Assertions.assertThat;
 
-import com.tngtech.archunit.core.domain.JavaClass;
+import com.google.common.reflect.ClassPath;
+import com.google.common.reflect.ClassPath.ClassInfo;
 import com.tngtech.archunit.core.domain.JavaClasses;
 import io.mirrorctl.architecture.CliRules;
 import io.mirrorctl.architecture.ClusterRules;
@@ -18,7 +19,11 @@ import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.nbd.server.NbdServer;
 import io.mirrorctl.node.MirrorNode;
 import io.mirrorctl.volume.Volumes;
+import java.io.IOException;
+import java.net.URL;
+import java.net.URLClassLoader;
 import java.util.List;
+import java.util.Set;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -54,24 +59,24 @@ class CliArchitectureTest {
   }
 
   @Test
-  void theLibrariesContainNoSimulator() {
+  void theLibrariesContainNoSimulator() throws IOException {
     assertThat(
-            Rule.moduleOf(
+            topLevelClassesBeside(
                 BlockDevice.class,
                 LockMode.class,
                 ClusterNode.class,
                 Volumes.class,
                 NbdServer.class,
                 MirrorNode.class))
-        .extracting(JavaClass::getPackageName)
+        .extracting(ClassInfo::getPackageName)
         .isNotEmpty()
         .noneMatch(name -> name.contains(".simulation"));
   }
 
   @Test
-  void noTwoClassesShareASimpleName() {
+  void noTwoClassesShareASimpleName() throws IOException {
     var byName =
-        Rule.moduleOf(
+        topLevelClassesBeside(
                 BlockDevice.class,
                 LockMode.class,
                 ClusterNode.class,
@@ -82,11 +87,21 @@ class CliArchitectureTest {
                 BlockDeviceAttachment.class,
                 Main.class)
             .stream()
-            .filter(JavaClass::isTopLevelClass)
             .filter(type -> !type.getSimpleName().equals("package-info"))
-            .collect(groupingBy(JavaClass::getSimpleName));
+            .collect(groupingBy(ClassInfo::getSimpleName));
 
     assertThat(byName).hasSizeGreaterThan(500);
     assertThat(byName.values()).allSatisfy(types -> assertThat(types).hasSize(1));
+  }
+
+  /** Lists the modules of these classes, which is many times faster than importing them. */
+  private static Set<ClassInfo> topLevelClassesBeside(Class<?>... anyClasses) throws IOException {
+    URL[] modules =
+        Stream.of(anyClasses)
+            .map(any -> any.getProtectionDomain().getCodeSource().getLocation())
+            .toArray(URL[]::new);
+    try (var loader = new URLClassLoader(modules, null)) {
+      return ClassPath.from(loader).getTopLevelClassesRecursive("io.mirrorctl");
+    }
   }
 }

@@ -50,7 +50,7 @@ class SnapshotCopiesTest {
   }
 
   private static HashCode hash(SnapshotDetail.Copy copy) throws IOException {
-    return MoreFiles.asByteSource(Path.of(copy.path().orElseThrow())).hash(Hashing.sha256());
+    return MoreFiles.asByteSource(Path.of(copy.path().orElseThrow())).hash(Hashing.murmur3_128());
   }
 
   /** Returns what the snapshots can retain in a pool. */
