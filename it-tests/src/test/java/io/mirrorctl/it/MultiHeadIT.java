@@ -22,8 +22,6 @@ import org.junit.jupiter.api.io.TempDir;
 /** Initiators use LUNs that two nodes serve together. */
 @Tag("slow")
 class MultiHeadIT {
-  private static final int BUSY = 0x08;
-
   @TempDir Path directory;
 
   /**
@@ -115,11 +113,7 @@ class MultiHeadIT {
             await().until(() -> sense(writes).isEmpty() && sense(reads).isEmpty());
             String range = "00000007 00 a000 00";
 
-            var write = writes.command(0, "2a 00 " + range, data, 0);
-            if (write.status() == BUSY) { // The nodes were still compiling their TLS.
-              write = writes.command(0, "2a 00 " + range, data, 0);
-            }
-            assertThat(write.status()).isZero();
+            assertThat(writes.command(0, "2a 00 " + range, data, 0).status()).isZero();
 
             var read = reads.command(0, "28 00 " + range, new byte[0], data.length);
             assertThat(read.status()).as("sense %s", read.sense()).isZero();
