@@ -51,9 +51,11 @@ class CiScriptIT {
     Tool.Output run = ci().run();
 
     assertThat(calls()).startsWith(".ci/setup");
-    assertThat(calls().stream().takeWhile(call -> !call.equals(".ci/docker")))
-        .containsAll(QUICK_CHECKS)
-        .containsSubsequence(QUICK_CHECKS.subList(1, 6)); // The first runs in the background.
+    // Lint and shellcheck run in the background, so their positions vary.
+    List<String> background = List.of(".ci/lint", "programs/shellcheck");
+    assertThat(calls().stream().filter(call -> !background.contains(call)).skip(1).limit(5))
+        .isEqualTo(QUICK_CHECKS.subList(1, 6));
+    assertThat(calls()).containsSubsequence("programs/shellcheck", "packaging/build");
     assertThat(calls()).containsAll(OTHER_CHECKS).containsOnlyOnce("packaging/build");
     assertThat(summary(run)).containsSubsequence("120.0 s", "SlowTest", "9.0 s", "QuickTest");
   }
@@ -82,10 +84,9 @@ class CiScriptIT {
     checkout.stub(check, "exit 3");
 
     assertThat(failedStages(ci())).containsExactly(stage);
-    assertThat(calls()).containsAll(QUICK_CHECKS).doesNotContain("packaging/try-cluster");
-    assertThat(checkout.calls())
-        .filteredOn(call -> call.startsWith("programs/mvn "))
-        .allMatch(call -> call.contains("-pl mirror-simulation"));
+    assertThat(calls())
+        .containsAll(QUICK_CHECKS)
+        .doesNotContain("programs/mvn", "packaging/try-cluster");
   }
 
   @ParameterizedTest
