@@ -68,8 +68,8 @@ install_package() {
 install_later_build() {
   local host
   for host in h1 h2 h3; do
-    on $host "cd /usr/lib/mirrorctl; cp -p mirror-cli.jar new; mv new mirror-cli.jar
-      sed -i 's/ -cp .*Main / -Dmirrorctl.build=99.0.0&/' bin/mirrorctl"
+    on $host 'cd /usr/lib/mirrorctl; cp -p mirror-cli.jar new; mv new mirror-cli.jar'
+    pose_as_build $host 99.0.0
   done
 }
 
