@@ -91,11 +91,12 @@ outside() {
   XDG_STATE_HOME=$work/state MIRRORCTL_SOCKET=$work/node.sock "$work/package/usr/lib/mirrorctl/bin/mirrorctl" "$@"
 }
 
-# start_node PORT: sets node, and tells the guest the address at which QEMU shows it this machine's loopback interface.
+# start_node PORT: sets node, and tells the guest the address at which QEMU shows it the node's loopback interface.
 start_node() {
   local deadline=$((SECONDS + timeout))
   : >"$work/node.out"
-  XDG_STATE_HOME=$work/state MIRRORCTL_RUNTIME_DIRECTORY=$work/run "$work/package/usr/lib/mirrorctl/bin/mirrorctl" node \
+  XDG_STATE_HOME=$work/state MIRRORCTL_RUNTIME_DIRECTORY=$work/run \
+    ip netns exec "$network" "$work/package/usr/lib/mirrorctl/bin/mirrorctl" node \
     --cluster lab --name n1 --nbd "127.0.0.1:$1" --insecure nbd --embedded-zookeeper "$work/zookeeper" --fence none \
     --session-timeout 20s --socket "$work/node.sock" >"$work/node.out" 2>>"$work/node.log" </dev/null &
   node=$!
