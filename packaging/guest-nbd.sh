@@ -258,7 +258,8 @@ check_nbd_failover() {
 
   step "the former holder loses its devices, and its pending write does not reach the array"
   try 'dd if=/dev/urandom of=$attached/raw/device bs=4M count=1 oflag=direct status=none &
-    within 60 "grep -q -E \"nbd_|blkdev_direct_IO\" /proc/$!/stack"
+    # The write waits for the device, or first for a page that udev is reading from it.
+    within 60 "grep -q blkdev_write_iter /proc/$!/stack"
     systemctl is-active verifier; systemctl is-active stray-writer
     systemctl kill --signal=CONT mirrorctl-attachments
     within 300 "[[ ! -e /proc/$! && ! -L $attached/raw/device && ! -L $attached/vol/device ]]"
@@ -276,7 +277,8 @@ check_nbd_failover() {
   done
   try 'is_nbd vol; is_nbd raw
     systemctl is-active stray-reader
-    [[ $(dd if=$(<old-device) bs=4k count=1 iflag=direct status=none | wc -c) == 0 ]]
+    dd if=$(<old-device) of=/run/stale bs=4k count=1 iflag=direct status=none || true
+    [[ -e /run/stale && ! -s /run/stale ]]
     grows blocks 2; grows acknowledged 2
     systemctl stop writer raw-writer
     dd if=$attached/raw/device bs=4k count=$(wc -l <blocks) iflag=direct status=none | cmp - blocks
