@@ -34,6 +34,8 @@ public final class FailoverClient implements FailoverService, Closeable {
 
   private record Connection(ClientSocket socket, HandshakeOptionChannel server) {}
 
+  private record Message(String json, int requests) {}
+
   private final NbdUri node;
   private final NbdClientConfig config;
   private final Env env;
@@ -80,11 +82,14 @@ public final class FailoverClient implements FailoverService, Closeable {
   }
 
   private List<FailoverReply> call(List<FailoverRequest> requests) throws IOException {
+    // The first encoding loads many classes, which must not use up the time of the node.
+    var message =
+        new Message(FailoverCodec.encode(new FailoverCodec.Requests(requests)), requests.size());
     Deadline deadline = newDeadline();
     Connection kept = idle.getAndSet(null);
     if (kept != null) {
       try {
-        return call(kept, requests, deadline);
+        return call(kept, message, deadline);
       } catch (IOException e) {
         // The node may have restarted since the last request.
         if (deadline.isExpired()) {
@@ -92,15 +97,15 @@ public final class FailoverClient implements FailoverService, Closeable {
         }
       }
     }
-    return call(connect(deadline), requests, deadline);
+    return call(connect(deadline), message, deadline);
   }
 
-  private List<FailoverReply> call(
-      Connection connection, List<FailoverRequest> requests, Deadline deadline) throws IOException {
+  private List<FailoverReply> call(Connection connection, Message message, Deadline deadline)
+      throws IOException {
     boolean kept = false;
     try {
       connection.server().setDeadline(deadline);
-      List<FailoverReply> replies = exchange(connection.server(), requests);
+      List<FailoverReply> replies = exchange(connection.server(), message);
       kept = idle.compareAndSet(null, connection);
       return replies;
     } finally {
@@ -112,12 +117,10 @@ public final class FailoverClient implements FailoverService, Closeable {
     }
   }
 
-  private static List<FailoverReply> exchange(
-      HandshakeOptionChannel server, List<FailoverRequest> requests) throws IOException {
+  private static List<FailoverReply> exchange(HandshakeOptionChannel server, Message message)
+      throws IOException {
     var text = new ByteArrayOutputStream();
-    Reply reply =
-        server.request(
-            OPTION, FailoverCodec.encode(new FailoverCodec.Requests(requests)).getBytes(UTF_8));
+    Reply reply = server.request(OPTION, message.json().getBytes(UTF_8));
     while (reply.type() == NbdProtocolConstants.REP_FAILOVER) {
       if (!reply.data().hasRemaining() || text.size() > MAX_REPLY_BYTES) {
         throw new ProtocolViolation("the reply to a failover request has an invalid length");
@@ -132,9 +135,10 @@ public final class FailoverClient implements FailoverService, Closeable {
     }
     List<FailoverReply> replies =
         FailoverCodec.decode(text.toString(UTF_8), FailoverCodec.Replies.class).replies();
-    if (replies.size() != requests.size()) {
+    if (replies.size() != message.requests()) {
       throw new ProtocolViolation(
-          "received %d replies to %d failover requests".formatted(replies.size(), requests.size()));
+          "received %d replies to %d failover requests"
+              .formatted(replies.size(), message.requests()));
     }
     return replies;
   }
