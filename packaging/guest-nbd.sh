@@ -96,7 +96,7 @@ start_node() {
   local deadline=$((SECONDS + timeout))
   : >"$work/node.out"
   XDG_STATE_HOME=$work/state MIRRORCTL_RUNTIME_DIRECTORY=$work/run \
-    ip netns exec "$network" "$work/package/usr/lib/mirrorctl/bin/mirrorctl" node \
+    nsenter "--net=/run/netns/$network" "$work/package/usr/lib/mirrorctl/bin/mirrorctl" node \
     --cluster lab --name n1 --nbd "127.0.0.1:$1" --insecure nbd --embedded-zookeeper "$work/zookeeper" --fence none \
     --session-timeout 20s --socket "$work/node.sock" >"$work/node.out" 2>>"$work/node.log" </dev/null &
   node=$!
@@ -246,7 +246,9 @@ check_nbd_failover() {
 
   step "the holder freezes, and h2 takes over"
   # These programs are outside the units, so the end of the lease does not kill them.
-  try 'start_verifier
+  # A probe by udev would hang with its pages locked, and the next step's write would never reach the NBD client.
+  try 'udevadm control --stop-exec-queue
+    start_verifier
     systemd-run --quiet --unit stray-writer sh -c "exec sleep infinity 3<>$attached/raw/device"
     systemd-run --quiet --unit stray-reader sh -c "exec sleep infinity 3<$attached/raw/device"
     grows blocks 2; grows acknowledged 2
@@ -258,8 +260,8 @@ check_nbd_failover() {
 
   step "the former holder loses its devices, and its pending write does not reach the array"
   try 'dd if=/dev/urandom of=$attached/raw/device bs=4M count=1 oflag=direct status=none &
-    # The write waits for the device, or first for a page that udev is reading from it.
-    within 60 "grep -q blkdev_write_iter /proc/$!/stack"
+    within 60 "grep -q -E \"nbd_|blkdev_direct_IO\" /proc/$!/stack"
+    udevadm control --start-exec-queue
     systemctl is-active verifier; systemctl is-active stray-writer
     systemctl kill --signal=CONT mirrorctl-attachments
     within 300 "[[ ! -e /proc/$! && ! -L $attached/raw/device && ! -L $attached/vol/device ]]"
