@@ -53,6 +53,8 @@ final class NodeFailureScenario {
     DemoNode second = steps.last();
     String sha256 = writeAndReadBack(first, second);
     var writer = new DemoDataWriter(inverted, input.bytes(), env);
+    // On a slow machine, the resync would otherwise end before the steps that must precede it.
+    steps.postponeResync();
     kill(first, writer);
     TestArrayMemberFiles.Inspection inspection = steps.disks().inspect();
     throttleResync(second, inspection);
