@@ -382,6 +382,13 @@ class LauncherIT {
                 .run()
                 .out())
         .contains("-XX:MaxNewSize=%dm".formatted(pool));
+    int worker = node / 2;
+    assertThat(
+            start(onHost, script, AttachWorkerMain.COMMAND, "ctl")
+                .environment("MIRRORCTL_JAVA_OPTS", options)
+                .run()
+                .out())
+        .contains("-Xms%dm -Xmx%dm -XX:MaxNewSize=%dm".formatted(8 + worker, 152 + worker, worker));
   }
 
   /** The service's process has the same limits as the one that attach starts in the background. */
