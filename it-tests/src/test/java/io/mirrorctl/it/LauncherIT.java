@@ -389,6 +389,8 @@ class LauncherIT {
                 .run()
                 .out())
         .contains("-Xms%dm -Xmx%dm -XX:MaxNewSize=%dm".formatted(8 + worker, 152 + worker, worker));
+    assertThat(start(onHost, script, "attach-service", "run").run().out())
+        .contains(String.join(" ", JavaCommandLine.SMALL_HEAP_OPTIONS));
   }
 
   /** The service's process has the same limits as the one that attach starts in the background. */
