@@ -149,7 +149,7 @@ init_of() {
 on() {
   local init
   init=$(init_of "$1") || return
-  timeout "${command_seconds:-300}" nsenter -a -t "$init" env -i HOME=/root PATH=/usr/sbin:/usr/bin:/sbin:/bin bash -ec "cd; ${*:2}" </dev/null
+  timeout 300 nsenter -a -t "$init" env -i HOME=/root PATH=/usr/sbin:/usr/bin:/sbin:/bin bash -ec "cd; ${*:2}" </dev/null
 }
 
 # Shuts the hosts down concurrently.

@@ -68,7 +68,7 @@ slow_disks() {
   on h1 'filefrag /var/lib/mirrorctl-pools/sdb/vol.*; mirrorctl status'
   check_calm h1 h2 h3
   step "a check"
-  command_seconds=900 on h1 'mirrorctl check vol --test' # It verifies 100 GiB of snapshots.
+  on h1 'mirrorctl check vol --test'
   check_calm h1 h2 h3
   step "the standby h2 reboots, with a copy"
   on h2 'mirrorctl ok-to-stop --wait'
