@@ -1,12 +1,17 @@
 package io.mirrorctl.node.simulation;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.tuple;
 
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.pool.PoolSpace;
 import io.mirrorctl.core.pool.SnapshotId;
 import io.mirrorctl.core.resync.SyncSpeed;
+import io.mirrorctl.volume.restore.SnapshotChecker;
+import io.mirrorctl.volume.restore.SnapshotChecker.CopyResult;
+import io.mirrorctl.volume.restore.SnapshotChecker.Outcome;
 import io.mirrorctl.volume.state.CopyWork;
 import io.mirrorctl.volume.state.SnapshotInfo;
 import java.io.IOException;
@@ -18,6 +23,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.Stream;
@@ -131,6 +137,30 @@ class SnapshotBuildSimulationTest {
   /** Returns what the images occupy beside the member. */
   private static long addedBytes(SimulatedPool pool) {
     return pool.usedBytes() - pool.disk().files().values().iterator().next().allocated();
+  }
+
+  @Test
+  void aCheckFollowsTheCopiesThatMoveWhileItRuns() throws IOException {
+    start(1, "a", "b");
+    var moved = new CompletableFuture<Void>();
+    CompletableFuture<List<SnapshotChecker.Result>> check =
+        world.submit(
+            world.anyNode(),
+            node -> node.volumes().copies().checker().checkAll("v", (_, _) -> Await.join(moved)));
+    drain(first);
+    awaitCopiesIn(second, third);
+    copy(third, "b").image().poke(1 << 20, new byte[] {-1, -1});
+
+    moved.complete(null);
+    world.await("the check has ended", check::isDone);
+
+    assertThat(Await.join(check).stream().flatMap(result -> result.copies().stream()))
+        .extracting(CopyResult::pool, CopyResult::outcome)
+        .containsExactly(
+            tuple(second.label(), Outcome.INTACT),
+            tuple(third.label(), Outcome.INTACT),
+            tuple(second.label(), Outcome.INTACT),
+            tuple(third.label(), Outcome.DAMAGED));
   }
 
   @Test

@@ -18,7 +18,6 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.Set;
 import java.util.UUID;
 import java.util.stream.Collectors;
 
@@ -85,7 +84,37 @@ public final class SnapshotChecker {
     return snapshot.record().state() == SnapshotRecord.State.READY;
   }
 
+  /** Snapshots are deleted and moved during a long check, so a missing file need not be a fault. */
   private List<Result> check(List<SnapshotInfo> series, VolumeCopies.Progress progress)
+      throws IOException {
+    Map<SnapshotId, Result> results = new LinkedHashMap<>();
+    for (List<SnapshotInfo> due = series; !due.isEmpty(); ) {
+      checkOnce(due, progress).forEach(result -> results.put(result.id(), result));
+      List<SnapshotInfo> remaining =
+          snapshots.refresh().stream().filter(SnapshotChecker::isReady).toList();
+      results
+          .keySet()
+          .retainAll(remaining.stream().map(one -> one.record().id()).collect(Collectors.toSet()));
+      due = remaining.stream().filter(one -> hasMoved(one, results)).toList();
+    }
+    return List.copyOf(results.values());
+  }
+
+  /** Returns whether the check has failed to read a copy that the snapshot no longer has. */
+  private static boolean hasMoved(SnapshotInfo now, Map<SnapshotId, Result> results) {
+    Result result = results.get(now.record().id());
+    List<String> kept =
+        now.copies().stream()
+            .filter(copy -> copy.state() != SnapshotInfo.CopyState.MISSING)
+            .map(SnapshotInfo.Copy::label)
+            .toList();
+    return result != null
+        && result.copies().stream()
+            .filter(copy -> copy.outcome() == Outcome.UNCHECKED && copy.fault().isPresent())
+            .anyMatch(copy -> !kept.contains(copy.pool()));
+  }
+
+  private List<Result> checkOnce(List<SnapshotInfo> series, VolumeCopies.Progress progress)
       throws IOException {
     long total = series.stream().mapToLong(one -> one.record().sizeBytes()).sum();
     long done = 0;
@@ -99,13 +128,7 @@ public final class SnapshotChecker {
         done += snapshot.record().sizeBytes();
       }
     }
-    // A long check overlaps with the deletion of old snapshots, whose missing files are no fault.
-    Set<SnapshotId> remaining =
-        snapshots.refresh().stream()
-            .filter(SnapshotChecker::isReady)
-            .map(one -> one.record().id())
-            .collect(Collectors.toSet());
-    return results.stream().filter(result -> remaining.contains(result.id())).toList();
+    return results;
   }
 
   private Result checkCopies(
