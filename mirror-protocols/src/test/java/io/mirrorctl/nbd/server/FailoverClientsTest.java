@@ -4,6 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
+import com.google.common.collect.Lists;
 import io.mirrorctl.core.TestTimeout;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
@@ -11,6 +12,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
+import io.mirrorctl.iscsi.ShiftedClock;
 import io.mirrorctl.nbd.DiskOperationGate;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock;
 import io.mirrorctl.nbd.ExclusiveClientAttachLock.Client;
@@ -113,6 +115,26 @@ class FailoverClientsTest {
             .map(reply -> ((FailoverReply.Refused) reply).message())
             .isEqualTo(requests.stream().map(request -> "ü " + request).toList());
       }
+    }
+  }
+
+  @Test
+  void encodingARequestUsesUpNoneOfItsTimeLimit() throws Exception {
+    var clock = new ShiftedClock();
+    List<FailoverRequest> slowToEncode =
+        Lists.transform(
+            List.of("h1"),
+            host -> {
+              clock.forward(Duration.ofHours(1));
+              return new FailoverRequest.Withdraw(new UUID(1, 1), host);
+            });
+    try (TestServer server = TestServer.start();
+        var client =
+            new FailoverClient(
+                NbdUri.parse(server.uri("")), NbdClientConfig.DEFAULT, clock.env())) {
+      offerFailover(server);
+
+      assertThat(client.execute(slowToEncode).get()).hasSize(1);
     }
   }
 
