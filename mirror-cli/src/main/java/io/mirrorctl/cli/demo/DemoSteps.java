@@ -5,7 +5,6 @@ import com.google.errorprone.annotations.FormatMethod;
 import com.google.errorprone.annotations.FormatString;
 import io.mirrorctl.cli.command.base.SyncProgressDisplay;
 import io.mirrorctl.cli.output.Console;
-import io.mirrorctl.cli.output.ConsoleProgressBar;
 import io.mirrorctl.cli.output.TextWrapper;
 import io.mirrorctl.cli.soak.LocalTestServers;
 import io.mirrorctl.cli.soak.TestArrayMemberFiles;
@@ -21,7 +20,6 @@ import io.mirrorctl.node.answer.ReportedState.OfMember;
 import io.mirrorctl.node.answer.TerminalTextEscaper;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.SyncState;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.process.ChildServerProcess;
 import java.io.IOException;
@@ -218,20 +216,16 @@ final class DemoSteps {
   void awaitEqualDisks() throws IOException, InterruptedException {
     NodeRequest<ArrayDetail> wait =
         new NodeRequest.Wait(ARRAY, NodeRequest.Wait.Until.IN_SYNC, OptionalLong.empty());
-    var resume =
-        new NodeRequest.Sync(ARRAY, false, true, false, OptionalLong.empty(), OptionalLong.empty());
-    ArrayDetail array;
-    try (ConsoleProgressBar progress = console.progress(env).withoutDelay()) {
-      NodeClient.Progress<SyncState> watch =
-          sync -> {
-            if (sync.paused()) {
-              last().client().call(resume);
-            } else {
-              progress.update(sync.description(), sync.percent(), SyncProgressDisplay.speed(sync));
-            }
-          };
-      array = last().client().call(wait, SyncState.class, watch);
-    }
+    ArrayDetail array =
+        SyncProgressDisplay.follow(
+            console.progress(env).withoutDelay(),
+            last().client(),
+            wait,
+            sync -> {
+              if (sync.paused()) {
+                last().client().call(NodeRequest.Sync.resuming(ARRAY));
+              }
+            });
     require(
         array.members().stream().allMatch(member -> OfMember.IN_SYNC.matches(member.state())),
         "after the resync, the members are %s",

@@ -173,6 +173,11 @@ interface IntegrityRequests {
       return new Sync(array, true, false, false, OptionalLong.empty(), OptionalLong.empty());
     }
 
+    /** Returns a request that resumes a paused operation. */
+    public static Sync resuming(String array) {
+      return new Sync(array, false, true, false, OptionalLong.empty(), OptionalLong.empty());
+    }
+
     /** Returns a request that cancels the running check or repair. */
     public static Sync cancelling(String array) {
       return new Sync(array, false, false, true, OptionalLong.empty(), OptionalLong.empty());

@@ -18,11 +18,24 @@ public final class SyncProgressDisplay {
    */
   public static <T> T follow(ConsoleProgressBar progress, NodeClient node, NodeRequest<T> request)
       throws IOException, InterruptedException {
+    return follow(progress, node, request, _ -> {});
+  }
+
+  /** Does the same, and passes each state to the observer after it has been shown. */
+  public static <T> T follow(
+      ConsoleProgressBar progress,
+      NodeClient node,
+      NodeRequest<T> request,
+      NodeClient.Progress<SyncState> observer)
+      throws IOException, InterruptedException {
     try (progress) {
       return node.call(
           request,
           SyncState.class,
-          sync -> progress.update(sync.description(), sync.percent(), speed(sync)));
+          sync -> {
+            progress.update(sync.description(), sync.percent(), speed(sync));
+            observer.onProgress(sync);
+          });
     }
   }
 
