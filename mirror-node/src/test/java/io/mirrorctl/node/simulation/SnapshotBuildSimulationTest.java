@@ -12,6 +12,7 @@ import io.mirrorctl.core.resync.SyncSpeed;
 import io.mirrorctl.volume.restore.SnapshotChecker;
 import io.mirrorctl.volume.restore.SnapshotChecker.CopyResult;
 import io.mirrorctl.volume.restore.SnapshotChecker.Outcome;
+import io.mirrorctl.volume.restore.VolumeCopies;
 import io.mirrorctl.volume.state.CopyWork;
 import io.mirrorctl.volume.state.SnapshotInfo;
 import java.io.IOException;
@@ -30,9 +31,11 @@ import java.util.stream.Stream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
+import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.Arguments;
 import org.junit.jupiter.params.provider.MethodSource;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /** Simulates how the snapshots of a volume in the first two of three pools regain their copies. */
 @ExtendWith(SuppressLogging.class)
@@ -139,28 +142,57 @@ class SnapshotBuildSimulationTest {
     return pool.usedBytes() - pool.disk().files().values().iterator().next().allocated();
   }
 
-  @Test
-  void aCheckFollowsTheCopiesThatMoveWhileItRuns() throws IOException {
-    start(1, "a", "b");
-    var moved = new CompletableFuture<Void>();
+  /**
+   * Returns the copies' results of a check that lists them before a change, and reads them after.
+   */
+  private List<CopyResult> checkAcross(Executable change) throws Throwable {
+    var listed = new AtomicBoolean();
+    var changed = new CompletableFuture<Void>();
+    VolumeCopies.Progress pause =
+        (_, _) -> {
+          listed.set(true);
+          Await.join(changed);
+        };
     CompletableFuture<List<SnapshotChecker.Result>> check =
         world.submit(
-            world.anyNode(),
-            node -> node.volumes().copies().checker().checkAll("v", (_, _) -> Await.join(moved)));
-    drain(first);
-    awaitCopiesIn(second, third);
-    copy(third, "b").image().poke(1 << 20, new byte[] {-1, -1});
-
-    moved.complete(null);
+            world.anyNode(), node -> node.volumes().copies().checker().checkAll("v", pause));
+    world.await("the check has begun", listed::get);
+    change.execute();
+    changed.complete(null);
     world.await("the check has ended", check::isDone);
+    return Await.join(check).stream().flatMap(result -> result.copies().stream()).toList();
+  }
 
-    assertThat(Await.join(check).stream().flatMap(result -> result.copies().stream()))
+  @ParameterizedTest
+  @ValueSource(booleans = {false, true})
+  void aCheckFollowsTheCopiesThatMoveWhileItRuns(boolean wasDamaged) throws Throwable {
+    start(1, "a", "b");
+    copy(first, "a").damaged().set(wasDamaged);
+
+    List<CopyResult> results =
+        checkAcross(() -> {
+          drain(first);
+          awaitCopiesIn(second, third);
+          copy(third, "b").image().poke(1 << 20, new byte[] {-1, -1});
+        });
+
+    assertThat(results)
         .extracting(CopyResult::pool, CopyResult::outcome)
         .containsExactly(
             tuple(second.label(), Outcome.INTACT),
             tuple(third.label(), Outcome.INTACT),
             tuple(second.label(), Outcome.INTACT),
             tuple(third.label(), Outcome.DAMAGED));
+  }
+
+  @Test
+  void aCheckReportsTheLossOfAllCopiesWhileItRuns() throws Throwable {
+    start(1, "a");
+
+    List<CopyResult> results =
+        checkAcross(() -> world.pools().forEach(pool -> pool.disk().images().clear()));
+
+    assertThat(results).hasSize(2).allMatch(copy -> copy.fault().isPresent());
   }
 
   @Test

@@ -43,7 +43,8 @@ public final class SnapshotChecker {
    * @param pool {@code HOST:POOL}
    * @param fault what went wrong when the copy was read
    */
-  public record CopyResult(String pool, Outcome outcome, Optional<CopyFault> fault) {}
+  public record CopyResult(
+      String pool, UUID poolUuid, Outcome outcome, Optional<CopyFault> fault) {}
 
   /** The result for one snapshot. */
   public record Result(SnapshotId id, SnapshotVerifier.Verdict verdict, List<CopyResult> copies) {}
@@ -100,18 +101,24 @@ public final class SnapshotChecker {
     return List.copyOf(results.values());
   }
 
-  /** Returns whether the check has failed to read a copy that the snapshot no longer has. */
+  /**
+   * Returns whether the check has found faults only in copies that the snapshot no longer has, and
+   * can read others instead. A repetition then hides nothing.
+   */
   private static boolean hasMoved(SnapshotInfo now, Map<SnapshotId, Result> results) {
     Result result = results.get(now.record().id());
-    List<String> kept =
-        now.copies().stream()
-            .filter(copy -> copy.state() != SnapshotInfo.CopyState.MISSING)
-            .map(SnapshotInfo.Copy::label)
+    if (result == null || now.presentCopies().isEmpty()) {
+      return false;
+    }
+    List<UUID> faulty =
+        result.copies().stream()
+            .filter(copy -> copy.fault().isPresent())
+            .map(CopyResult::poolUuid)
             .toList();
-    return result != null
-        && result.copies().stream()
-            .filter(copy -> copy.outcome() == Outcome.UNCHECKED && copy.fault().isPresent())
-            .anyMatch(copy -> !kept.contains(copy.pool()));
+    return !faulty.isEmpty()
+        && now.copies().stream()
+            .filter(copy -> faulty.contains(copy.pool()))
+            .allMatch(copy -> copy.state() == SnapshotInfo.CopyState.MISSING);
   }
 
   private List<Result> checkOnce(List<SnapshotInfo> series, VolumeCopies.Progress progress)
@@ -160,7 +167,7 @@ public final class SnapshotChecker {
         outcome = Outcome.DAMAGED;
       }
       store(id, copy, outcome);
-      copies.add(new CopyResult(copy.label(), outcome, fault));
+      copies.add(new CopyResult(copy.label(), copy.pool(), outcome, fault));
     }
     return new Result(id, verdict.orElse(new SnapshotVerifier.Verdict(false, 0)), copies);
   }
