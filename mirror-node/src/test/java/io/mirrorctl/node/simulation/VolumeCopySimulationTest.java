@@ -254,6 +254,22 @@ class VolumeCopySimulationTest {
   }
 
   @Test
+  void aCloneIsCopiedIntoAPoolThatTheSnapshotHasJustLeft() throws IOException {
+    SimulatedVolumes world = withSnapshot(SimulatedVolumes.cluster(Seeds.first(), 2));
+    SimulatedPool left = world.pools().getFirst();
+    left.disableBuilds();
+    VolumeCopies.Progress removal = (_, _) -> left.disk().images().clear();
+
+    VolumeCopies.Cloned clone =
+        world.call(
+            world.anyNode(),
+            node -> node.volumes().copies().cloneSnapshot(request("c"), SNAPSHOT, removal, false));
+
+    assertThat(clone.volume().pools()).containsExactlyInAnyOrder("h1:p", "h2:p");
+    assertFinalFilesAreComplete(world);
+  }
+
+  @Test
   void aCloneWithOnePoolGetsItsSecondMemberLater() throws IOException {
     SimulatedVolumes world = withSnapshot(SimulatedVolumes.cluster(Seeds.first(), 2));
     world.setReplaceAfter(Optional.empty());

@@ -277,6 +277,7 @@ public final class VolumeCopies {
     } catch (PoolException e) {
       // After any other failure, the request may still be running, and overwrite verified data.
       if (e.reason() != PoolException.Reason.FAILED
+          && e.reason() != PoolException.Reason.NO_SUCH_FILE
           && e.reason() != PoolException.Reason.INVALID
           && e.reason() != PoolException.Reason.NOT_SUPPORTED) {
         throw e;
