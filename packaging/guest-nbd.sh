@@ -1,6 +1,7 @@
 # shellcheck shell=bash disable=SC2016,SC2154  # The guest expands the commands, and try-guest defines the variables.
-# The scenario "nbd" of try-guest. It tests the backend that a current kernel gets with --via nbd, or without FUSE.
-# It kills each process, reloads and upgrades the attach service, and fails a file system and a raw device over.
+# Two scenarios of try-guest. They test the backend that a current kernel gets with --via nbd, or without FUSE.
+# "nbd" kills each process, and reloads and upgrades the attach service. "nbd-failover" fails a file system and a raw
+# device over. Together, they can take longer than a piece of .ci/long may.
 #
 # The node runs outside the guest, because an emulated one would occupy a processor and miss its timeouts.
 # KILLS is the number of kills of the worker (by default 5).
@@ -235,7 +236,9 @@ start_second_host() {
 }
 
 check_nbd_failover() {
-  local array deadline
+  local array deadline port
+  install_nbd_fixtures
+  check_nbd_attach
   step "failover of a file system and of a raw device"
   try 'systemctl stop verifier writer'
   start_second_host
@@ -296,5 +299,6 @@ check_nbd() {
   check_nbd_partial_requests
   check_nbd_reload
   check_nbd_forced_detach
-  check_nbd_failover
+  try 'systemctl stop verifier writer'
+  verify_files
 }
