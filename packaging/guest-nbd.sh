@@ -264,9 +264,9 @@ check_nbd_failover() {
   step "the former holder loses its devices, and its pending write does not reach the array"
   try 'dd if=/dev/urandom of=$attached/raw/device bs=4M count=1 oflag=direct status=none &
     within 60 "grep -q -E \"nbd_|blkdev_direct_IO\" /proc/$!/stack"
-    udevadm control --start-exec-queue
     systemctl is-active verifier; systemctl is-active stray-writer
     systemctl kill --signal=CONT mirrorctl-attachments
+    udevadm control --timeout=300 --start-exec-queue # The daemon may not answer while a device hangs.
     within 300 "[[ ! -e /proc/$! && ! -L $attached/raw/device && ! -L $attached/vol/device ]]"
     ! wait $! || exit 1
     within 60 "! mountpoint -q /data && ! systemctl is-active --quiet verifier && ! systemctl is-active --quiet stray-writer"'
