@@ -242,10 +242,15 @@ check_nbd_failover() {
   step "failover of a file system and of a raw device"
   try 'systemctl stop verifier writer'
   start_second_host
+  # While h2 starts its services, the writers are suspended, because it would otherwise get too little of the processors.
   try 'mirrorctl attach vol --nbd $node --via nbd --at /data --failover --start writer
+    systemctl kill --signal=STOP writer
+    on_h2 mirrorctl attach vol --failover --nbd $node --via nbd
     mirrorctl attach raw --nbd $node --via nbd --failover --start raw-writer
-    is_nbd vol; is_nbd raw
-    for array in vol raw; do on_h2 mirrorctl attach $array --failover --nbd $node --via nbd; done'
+    systemctl kill --signal=STOP raw-writer
+    on_h2 mirrorctl attach raw --failover --nbd $node --via nbd
+    systemctl kill --signal=CONT writer raw-writer
+    is_nbd vol; is_nbd raw'
 
   step "the holder freezes, and h2 takes over"
   # These programs are outside the units, so the end of the lease does not kill them.
