@@ -271,7 +271,8 @@ check_nbd_failover() {
     within 60 "grep -q -E \"nbd_|blkdev_direct_IO\" /proc/$!/stack"
     systemctl is-active verifier; systemctl is-active stray-writer
     systemctl kill --signal=CONT mirrorctl-attachments
-    udevadm control --timeout=300 --start-exec-queue # The daemon may not answer while a device hangs.
+    # The workers that udev starts for its queue can keep this connection open, so that the command sees no answer.
+    udevadm control --timeout=5 --start-exec-queue || udevadm control --timeout=300 --ping
     within 300 "[[ ! -e /proc/$! && ! -L $attached/raw/device && ! -L $attached/vol/device ]]"
     ! wait $! || exit 1
     within 60 "! mountpoint -q /data && ! systemctl is-active --quiet verifier && ! systemctl is-active --quiet stray-writer"'
