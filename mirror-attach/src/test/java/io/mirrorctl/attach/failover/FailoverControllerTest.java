@@ -146,7 +146,7 @@ class FailoverControllerTest {
 
     controller.abort("displaced");
 
-    assertThat(nextReport()).isEqualTo("stopped");
+    assertThat(outcomeOfAbort()).isEqualTo("stopped");
     assertThat(host.takeEvents()).endsWith("abort").doesNotContain("detach", "kill writers");
   }
 
@@ -461,7 +461,7 @@ class FailoverControllerTest {
     var _ = start();
     controller.abort("displaced");
 
-    assertThat(nextReport()).isEqualTo("stopped");
+    assertThat(outcomeOfAbort()).isEqualTo("stopped");
     assertThat(host.takeEvents()).containsSubsequence("kill writers", "abort");
   }
 
@@ -601,6 +601,12 @@ class FailoverControllerTest {
 
   private String nextReport() throws InterruptedException {
     return requireNonNull(reports.poll(Await.DEFAULT_TIMEOUT.toSeconds(), SECONDS), "no report");
+  }
+
+  /** The previous action can still notice the removed device, which an aborting lease ignores. */
+  private String outcomeOfAbort() throws InterruptedException {
+    String report = nextReport();
+    return report.equals("refused") ? nextReport() : report;
   }
 
   private void awaitQueries(int count) {
