@@ -146,7 +146,7 @@ class FailoverControllerTest {
 
     controller.abort("displaced");
 
-    assertThat(outcomeOfAbort()).isEqualTo("stopped");
+    assertThat(nextReport()).isEqualTo("stopped");
     assertThat(host.takeEvents()).endsWith("abort").doesNotContain("detach", "kill writers");
   }
 
@@ -459,9 +459,10 @@ class FailoverControllerTest {
   void anAbortKillsTheWritersOfARawDeviceBeforeItRemovesTheDevice() throws Exception {
     createController(Optional.empty());
     var _ = start();
+    host.statusThrows = true; // Otherwise, the watcher may notice the removal, and report it.
     controller.abort("displaced");
 
-    assertThat(outcomeOfAbort()).isEqualTo("stopped");
+    assertThat(nextReport()).isEqualTo("stopped");
     assertThat(host.takeEvents()).containsSubsequence("kill writers", "abort");
   }
 
@@ -601,12 +602,6 @@ class FailoverControllerTest {
 
   private String nextReport() throws InterruptedException {
     return requireNonNull(reports.poll(Await.DEFAULT_TIMEOUT.toSeconds(), SECONDS), "no report");
-  }
-
-  /** The previous action can still notice the removed device, which an aborting lease ignores. */
-  private String outcomeOfAbort() throws InterruptedException {
-    String report = nextReport();
-    return report.equals("refused") ? nextReport() : report;
   }
 
   private void awaitQueries(int count) {
