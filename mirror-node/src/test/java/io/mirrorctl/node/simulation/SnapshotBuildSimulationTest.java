@@ -186,6 +186,23 @@ class SnapshotBuildSimulationTest {
   }
 
   @Test
+  void aCheckKeepsItsResultIfARemainingCopyHasAFault() throws Throwable {
+    start(1, "a");
+
+    List<CopyResult> results =
+        checkAcross(() -> {
+          drain(first);
+          awaitCopiesIn(second, third);
+          copy(second, "a").image().poke(1 << 20, new byte[] {-1, -1});
+        });
+
+    assertThat(results)
+        .extracting(CopyResult::pool, CopyResult::outcome)
+        .containsExactly(
+            tuple(first.label(), Outcome.UNCHECKED), tuple(second.label(), Outcome.DAMAGED));
+  }
+
+  @Test
   void aCheckReportsTheLossOfAllCopiesWhileItRuns() throws Throwable {
     start(1, "a");
 
