@@ -47,6 +47,11 @@ final class ActionSequence {
     lastEnded = lastEnded.whenCompleteAsync((_, _) -> action.repeat(body), env::ioWhenPossible);
   }
 
+  /** Supersedes the current action without starting another. */
+  synchronized void cancel() {
+    current.supersede();
+  }
+
   /** The points at which a running action can be superseded. */
   final class Action {
     private boolean superseded;

@@ -166,7 +166,7 @@ final class FailoverController implements HostRole {
       });
     } else if (!standsBy && installsAsStandby) {
       installsAsStandby = false;
-      actions.begin(_ -> {});
+      actions.cancel();
     }
   }
 
@@ -276,7 +276,7 @@ final class FailoverController implements HostRole {
 
   private Optional<Fault> startUnitsInOrder(ActionSequence.Action action) throws IOException {
     guardRuns = false;
-    while (!isReadyToStart()) {
+    while (!isReadyToStart(action)) {
       action.pause(STEP_INTERVAL);
     }
     awaitUnlessStopping(action);
@@ -307,18 +307,18 @@ final class FailoverController implements HostRole {
     if (fault.isPresent() || config.health().isEmpty()) {
       return fault;
     }
-    fault = health.awaitSuccess(config.health().get(), this::awaitsHealth, action);
+    fault = health.awaitSuccess(config.health().get(), () -> awaitsHealth(action), action);
     return fault.isPresent() ? fault : units.findFailure(units.snapshot());
   }
 
-  private boolean awaitsHealth() throws IOException {
-    var _ = checkDevice();
+  private boolean awaitsHealth(ActionSequence.Action action) throws IOException {
+    var _ = checkDevice(action);
     return !paused && units.snapshot().isServingSoon();
   }
 
   /** Processes that were killed end only when their I/O completes, and must not meet new ones. */
-  private boolean isReadyToStart() throws IOException {
-    if (!units.hasValidLease() || !checkDevice().isServing()) {
+  private boolean isReadyToStart(ActionSequence.Action action) throws IOException {
+    if (!units.hasValidLease() || !checkDevice(action).isServing()) {
       return false;
     }
     Snapshot now = units.snapshot();
@@ -330,14 +330,14 @@ final class FailoverController implements HostRole {
   }
 
   /** Returns the state of the attachment, and reports it to the lease if it cannot recover. */
-  private AttachmentStatus.State checkDevice() throws IOException {
+  private AttachmentStatus.State checkDevice(ActionSequence.Action action) throws IOException {
     Optional<AttachmentStatus> status = device.status();
     AttachmentStatus.State state =
         status.map(AttachmentStatus::state).orElse(AttachmentStatus.State.DEAD);
     if (state == AttachmentStatus.State.FAILED) {
-      lease.refused(status.orElseThrow().detail());
+      action.report(() -> lease.refused(status.orElseThrow().detail()));
     } else if (state == AttachmentStatus.State.DEAD) {
-      lease.refused("the device has been removed");
+      action.report(() -> lease.refused("the device has been removed"));
     }
     return state;
   }
@@ -345,7 +345,7 @@ final class FailoverController implements HostRole {
   /** Watches the running services until the lease requests another action. */
   private void watch(ActionSequence.Action action) throws IOException {
     while (true) {
-      var _ = checkDevice();
+      var _ = checkDevice(action);
       Snapshot now = units.snapshot();
       guardRuns = now.guard().isActive();
       Optional<Fault> failure = units.findFailure(now);
@@ -398,7 +398,7 @@ final class FailoverController implements HostRole {
             .map(unit -> new InactiveUnit(unit, InactiveUnit.State.STOPPED, List.of()))
             .toList();
     awaitUnlessStopping(action);
-    var _ = checkDevice(); // A service also fails if its host has been displaced.
+    var _ = checkDevice(action); // A service also fails if its host has been displaced.
     log(Level.ERROR, reason);
     files.delete(File.STARTED);
     action.report(() -> lease.inactive(bystanders));
@@ -428,7 +428,7 @@ final class FailoverController implements HostRole {
   private void awaitServices(ActionSequence.Action action) throws IOException {
     do {
       action.pause(WATCH_INTERVAL);
-      var _ = checkDevice();
+      var _ = checkDevice(action);
       installer.installIfDue(false, action);
     } while (!units.areAllActive(units.snapshot()));
     health.reset();
@@ -514,6 +514,7 @@ final class FailoverController implements HostRole {
   @Override
   public void abort(String reason) {
     log(Level.WARNING, "giving up the array, and its unsynced data: " + reason);
+    actions.cancel(); // The previous action must not report what the abort does to the device.
     guardRuns = false;
     // These calls also unblock the previous action. Neither waits for the other.
     CompletableFuture<?> aborted =

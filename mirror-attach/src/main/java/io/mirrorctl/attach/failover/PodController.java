@@ -103,17 +103,23 @@ final class PodController implements HostRole {
       }
       action.report(lease::started);
       while (true) {
-        device.status().ifPresentOrElse(this::check, () -> lease.refused("the device is gone"));
+        findRefusal().ifPresent(reason -> action.report(() -> lease.refused(reason)));
         action.pause(WATCH_INTERVAL);
       }
     });
   }
 
-  private void check(AttachmentStatus status) {
-    if (status.state() == AttachmentStatus.State.FAILED
-        || status.state() == AttachmentStatus.State.DEAD) {
-      lease.refused(status.detail());
+  /** Returns why the device cannot recover, if that is so. */
+  private Optional<String> findRefusal() throws IOException {
+    Optional<AttachmentStatus> status = device.status();
+    if (status.isEmpty()) {
+      return Optional.of("the device is gone");
     }
+    return status
+        .filter(now ->
+            now.state() == AttachmentStatus.State.FAILED
+                || now.state() == AttachmentStatus.State.DEAD)
+        .map(AttachmentStatus::detail);
   }
 
   /** The attach lock protects the data, and the pods can continue if a later renewal succeeds. */
@@ -158,6 +164,7 @@ final class PodController implements HostRole {
   @Override
   public void abort(String reason) {
     log(Level.WARNING, "giving up the volume, and its unsynced data: " + reason);
+    actions.cancel(); // The previous action must not report what the abort does to the device.
     // This also unblocks the previous action.
     var failed =
         Await.start(

@@ -151,6 +151,19 @@ class FailoverControllerTest {
   }
 
   @Test
+  void theRemovalOfTheDeviceByAnAbortIsNoRefusal() throws Exception {
+    var _ = start();
+    host.statusAnswer = new CompletableFuture<>();
+    until(() -> host.statusAnswer.getNumberOfDependents() > 0);
+
+    controller.abort("displaced");
+    until(() -> host.hasEvent("abort"));
+    host.statusAnswer.complete(null);
+
+    assertThat(nextReport()).isEqualTo("stopped");
+  }
+
+  @Test
   void aRevokedHolderKillsItsServices() throws Exception {
     var _ = start();
     host.deviceState = AttachmentStatus.State.FAILED;
@@ -459,7 +472,6 @@ class FailoverControllerTest {
   void anAbortKillsTheWritersOfARawDeviceBeforeItRemovesTheDevice() throws Exception {
     createController(Optional.empty());
     var _ = start();
-    host.statusThrows = true; // Otherwise, the watcher may notice the removal, and report it.
     controller.abort("displaced");
 
     assertThat(nextReport()).isEqualTo("stopped");

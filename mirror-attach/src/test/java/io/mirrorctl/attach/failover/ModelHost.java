@@ -40,6 +40,9 @@ final class ModelHost implements HostPrograms, HeldDevice, Installation, HealthC
 
   volatile AttachmentStatus.State deviceState = AttachmentStatus.State.SERVING;
 
+  /** A query of the device's status waits for this. */
+  volatile CompletableFuture<Void> statusAnswer = CompletableFuture.completedFuture(null);
+
   /** Further lines of {@code systemctl show}, by unit. */
   final Map<String, String> properties = new ConcurrentHashMap<>();
 
@@ -164,7 +167,12 @@ final class ModelHost implements HostPrograms, HeldDevice, Installation, HealthC
   }
 
   @Override
-  public synchronized Optional<AttachmentStatus> status() {
+  public Optional<AttachmentStatus> status() {
+    statusAnswer.join();
+    return currentStatus();
+  }
+
+  private synchronized Optional<AttachmentStatus> currentStatus() {
     queries++;
     if (statusThrows) {
       throw new NoClassDefFoundError("a defect");
