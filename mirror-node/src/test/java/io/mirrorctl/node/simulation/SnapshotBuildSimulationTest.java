@@ -203,6 +203,22 @@ class SnapshotBuildSimulationTest {
   }
 
   @Test
+  void aCheckReportsAFailedPoolOfASnapshotWithoutARecord() throws Throwable {
+    start(1, "a");
+    world.stopNodes();
+    world.eraseZooKeeper();
+    world.startNodes();
+    world.run(Duration.ofSeconds(6)); // All nodes list the pools again.
+    assertThat(snapshots.list()).singleElement().matches(snapshot -> !snapshot.recorded());
+
+    List<CopyResult> results = checkAcross(() -> first.setReachable(false));
+
+    assertThat(results)
+        .extracting(CopyResult::pool, copy -> copy.fault().isPresent())
+        .containsExactly(tuple(first.label(), true), tuple(second.label(), false));
+  }
+
+  @Test
   void aCheckReportsTheLossOfAllCopiesWhileItRuns() throws Throwable {
     start(1, "a");
 

@@ -107,7 +107,8 @@ public final class SnapshotChecker {
    */
   private static boolean hasMoved(SnapshotInfo now, Map<SnapshotId, Result> results) {
     Result result = results.get(now.record().id());
-    if (result == null || now.presentCopies().isEmpty()) {
+    // Without a record, the copy in a pool that has just failed is no longer listed either.
+    if (result == null || !now.recorded() || now.presentCopies().isEmpty()) {
       return false;
     }
     List<UUID> faulty =
